@@ -6,7 +6,7 @@ offset, and the group skips the first 100 records of the new topic.
 
 Members fetch their starting offsets when a generation (or epoch) of their group begins. Suppose that a subscribed topic
 is deleted during a generation. From then on, an offset that this generation commits under the topic's name is *stale*,
-unless its leader epoch proves that it belongs to the new topic. The coordinator does three things:
+unless leader epochs prove that the member has gone to the new topic's start. The coordinator does three things:
 
 1. It replaces a stale offset with 0, or with the group's offset in the new topic if there is one. Just dropping the
    commit would not be enough: a member with `auto.offset.reset=latest` would skip records at its next rebalance.
@@ -83,6 +83,12 @@ class _Deletions:
     Each value is the group epoch in which a member first fetched the offsets of the recreated topic. It is None until
     then.
     """
+    had_epochs: dict[str, set[int]] = field(default_factory=dict)
+    """For each deleted topic, the partitions whose committed offset had a leader epoch.
+
+    A client notices the new topic only by the epoch of its position. One that has read nothing yet, or whose offset a
+    tool has set, has none. It continues at its old offset, and then commits the new topic's epoch too.
+    """
     is_spared: bool = False
     """Whether all these topics exist again, and the coordinator has decided against a rebalance."""
 
@@ -131,13 +137,16 @@ class StaleCommits:
         if len(known.last_epochs) > TOPICS_PER_GROUP_MAX or (
             known.is_spared and (not known.recent or _validates_positions(group))
         ):
-            known.last_epochs, known.recent = {}, {}
+            known.last_epochs, known.recent, known.had_epochs = {}, {}, {}
         known.is_spared = False
         if not group.had_commits and self._uncommitted.has_commits(group):
             group.had_commits = True
             self._timers.schedule(("had-commits", group.group_id), 0, partial(self._store_details, group.group_id))
         known.last_epochs |= dict.fromkeys(deleted, epoch)
         known.recent |= dict.fromkeys(deleted)
+        offsets = self._store.committed.by_group.get(group.group_id, {})
+        for name in deleted:
+            known.had_epochs[name] = {index for index, each in offsets.get(name, {}).items() if each.leader_epoch >= 0}
         self.by_group[group.group_id] = known
         self._timers.schedule(("deleted-topic", group.group_id), DEFAULT_START_MS, partial(self._expire, known))
 
@@ -272,7 +281,7 @@ class StaleCommits:
         new = self._topics.image.list_raised_epochs(topic, commit.partition_index)
         epoch = commit.committed_leader_epoch
         if not known.is_spared:
-            return epoch not in new
+            return epoch not in new or commit.partition_index not in known.had_epochs[topic]
         # Some clients always send 0. Without a rebalance, their commits would never be stored.
         return bool(new) and 0 <= epoch < new.start and (epoch > 0 or _validates_positions(known.group))
 

@@ -271,10 +271,23 @@ async def test_a_commit_with_an_epoch_that_only_the_new_topic_has_is_stored_as_i
     bench = await started()
     bench.create_topic("t", leader_epoch=2)
     member = join(bench, "t")
+    bench.commit({T0: 40}, *member, leader_epoch=2)
     delete(bench, "t")
     create(bench, "t", current_epoch)
     bench.commit({T0: 10}, *member, leader_epoch=sent_epoch)
     assert bench.offsets() == {T0: stored}
+
+
+async def test_a_new_epoch_is_no_proof_where_the_old_position_had_no_epoch():
+    bench = await started()
+    member = join(bench, "t")
+    has_read, set_by_a_tool, never_committed = (("t", index) for index in range(3))
+    bench.commit({has_read: 40}, *member, leader_epoch=0)
+    bench.commit({set_by_a_tool: 40}, *member, leader_epoch=-1)
+    delete(bench, "t")
+    create(bench, "t")
+    bench.commit(dict.fromkeys((has_read, set_by_a_tool, never_committed), 50), *member, leader_epoch=1)
+    assert bench.offsets() == {has_read: 50, set_by_a_tool: 0, never_committed: 0}
 
 
 @pytest.mark.parametrize("fails_over", [False, True])

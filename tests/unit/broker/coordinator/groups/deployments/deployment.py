@@ -152,6 +152,7 @@ class Deployment:
         bench.log.truncate(PARTITION, bench.log.partition(PARTITION).high_watermark)
         bench.log.is_held = False
         self._load_at_s = self.now_s + down_s
+        self.records.on_coordinator_moved()
         if is_restart:
             self._replace_coordinator()
             self.records.forget_unstored_promises()

@@ -43,6 +43,8 @@ class Records:
         self._stored_elsewhere = {}
         self._recreated_in = {}
         """The group's generation when each deleted topic was last created."""
+        self._had_epochs = set()
+        """The partitions whose stored offset had a leader epoch when their topic was last deleted."""
         self._crashed_in = None
 
     def end_of(self, partition):
@@ -116,7 +118,8 @@ class Records:
         if position.topic_id != self.find_topic_id(partition):
             return False
         sent_epoch = consumer.settings.library.choose_commit_epoch(position)
-        if sent_epoch <= 0 and 0 <= consumer.epoch <= self._recreated_in.get(partition[0], -1):
+        has_proof = sent_epoch > 0 and partition in self._had_epochs
+        if not has_proof and 0 <= consumer.epoch <= self._recreated_in.get(partition[0], -1):
             return False
         if self._crashed_in is None:
             return True
@@ -149,6 +152,10 @@ class Records:
         """The group may skip records of the topic's successor, as on Apache Kafka."""
         self._recreated_in[topic] = self._deployment.highest_epoch
         self._disturbed = {each for each in self._disturbed if each[0] != topic}
+        self._had_epochs = {each for each in self._had_epochs if each[0] != topic}
+        for shard in self._deployment.bench.coordinator.active_shards():
+            stored = shard.store.committed.by_group.get(GROUP, {}).get(topic, {})
+            self._had_epochs |= {(topic, index) for index, each in stored.items() if each.leader_epoch >= 0}
         tables = self._epoch_starts, self._read_until, self._committed_s, self._last_sent, self._floors, self._promised
         for table in (*tables, self._stored_elsewhere):
             for partition in [each for each in table if each[0] == topic]:
@@ -158,6 +165,9 @@ class Records:
         self._crashed_in = self._deployment.highest_epoch
         for partition, epoch in leader_epochs.items():
             self._epoch_starts.setdefault(partition, {})[epoch] = self.end_of(partition)
+
+    def on_coordinator_moved(self):
+        self._had_epochs = set()
 
     def on_forced_rebalance(self, consumers):
         """In a group that commits, only partitions with a commit are protected, and `begin` always checks those."""
