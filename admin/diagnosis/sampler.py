@@ -136,9 +136,12 @@ class ClusterSampler:
                 return self._ask(broker, part, request, may_retry=False)
             self._failures[part][broker] = str(error)
         if part is not _Part.ANY_RESPONSE:
-            trivial = MetadataRequest(topics=[])
-            self._ask(broker, _Part.ANY_RESPONSE, partial(self._client.ask, trivial, MetadataResponse, broker))
+            self._probe(broker)
         return None
+
+    def _probe(self, broker: int) -> None:
+        trivial = MetadataRequest(topics=[])
+        self._ask(broker, _Part.ANY_RESPONSE, partial(self._client.ask, trivial, MetadataResponse, broker))
 
     def _refresh(self) -> None:
         response = self._metadata = self._client.retry(lambda: ask_metadata(self._client))
@@ -155,6 +158,7 @@ class ClusterSampler:
         groups: dict[str, tuple[int, str]] = {}
         self._types, self._non_consumers = {}, set()
         for broker in self.snapshot.brokers:
+            self._probe(broker.id)  # Asked second, a silent broker would cost two timeouts.
             for group in self._ask(broker.id, _Part.GROUPS, partial(_list_groups, self._client, broker.id)) or ():
                 groups[group.group_id] = broker.id, group.group_state
                 self._types[group.group_id] = group.group_type

@@ -131,7 +131,8 @@ def _run_list(options: argparse.Namespace) -> int:
         reader = PartialReader(client)
         groups = _find_groups(client, options.names, reader, with_others=options.all)
         time_lags = reader.time_lags()
-        lags = _format_lags(client) if groups and form is OutputMode.TABLE else {}
+        # A broker that has just timed out would delay the table again.
+        lags = _format_lags(client) if groups and form is OutputMode.TABLE and not reader.failed_brokers else {}
     rows = (
         {"group": name, "state": group.state, "type": group.type, **progress_fields(time_lags.get(name))}
         | ({"lag": lags[name]} if name in lags else {})

@@ -103,6 +103,9 @@ class VirtualCluster:
         await self.until(lambda: not any(each.is_alive for each in machines), 400)
         await asyncio.sleep(0.1)
 
+    def cut_off_clients(self, machine: Machine) -> None:
+        self._network.cut(self._client_life.host, machine.host)
+
     async def connect(self, machine: Machine) -> Client:
         return Client(lambda: False, *await asyncio.open_connection(machine.host, PORT, limit=1 << 24))
 

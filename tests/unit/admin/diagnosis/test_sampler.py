@@ -50,7 +50,7 @@ def test_a_broker_is_silent_only_if_it_answers_nothing(monkeypatch, hanging, exp
         sample = cluster.sample()
         assert describe(sample) == expected
         assert bool(sample.ends) == ("ListOffsets" not in hanging)
-    assert len(timeouts) == len(set(timeouts))
+    assert len(timeouts) == 1
     hanging, now_s = (), sampler.SILENT_S
     assert describe(cluster.sample()) == ([], [], [])
 
