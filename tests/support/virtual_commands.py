@@ -16,6 +16,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from client.client import Client
+from client.reader import Reader
 from commands.main import main
 from tests.support.virtual_cluster import PORT
 
@@ -135,6 +136,11 @@ async def run_blocking(cluster, function):
             patch("client.reader.run_in_parallel", lambda jobs: [job() for job in jobs]),
             patch("client.reader.select", SimpleNamespace(poll=_Poll, POLLIN=1)),
             patch.dict(Client.__init__.__kwdefaults__, clock=monotonic, sleep=sleep),
+            patch.object(
+                Reader.__init__,
+                "__defaults__",
+                tuple(monotonic if each is real_monotonic else each for each in Reader.__init__.__defaults__),
+            ),
             patch.multiple(time, monotonic=monotonic, sleep=sleep),
         ):
             stack.enter_context(each)
