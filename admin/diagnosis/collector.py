@@ -27,7 +27,7 @@ from admin.diagnosis.broker_clients import BrokerClients, led_partitions, reacha
 from admin.diagnosis.broker_reports import ask_progress, ask_statuses, read_statuses
 from admin.diagnosis.end_offsets import EndOffsetReader, StableTopics
 from admin.diagnosis.findings.addresses import has_wrong_advertised_address
-from admin.diagnosis.findings.disk_space import list_large_topics
+from admin.diagnosis.findings.disk_space import find_local_retention, list_large_topics
 from admin.diagnosis.findings.node_settings import CHECKED_KEYS
 from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.listeners import collect_listeners
@@ -349,9 +349,7 @@ class SnapshotCollector:
         large = {topic.name: topic for each in snapshot.brokers for _, topic in list_large_topics(snapshot, each)}
         resources = [Resource(TOPIC, name) for name in large]
         for resource, entries in describe_configs(client, resources, skips_deleted=True, skips_denied=True).items():
-            values = {each.name: each.value for each in entries}
-            if values.get("cleanup.policy") == "delete" and values.get("remote.storage.enable") != "true":
-                large[resource.name].retention_ms = int(text) if (text := values.get("retention.ms")) else None
+            large[resource.name].retention_ms = find_local_retention({each.name: each.value for each in entries})
 
     def _ask_min_isr(self, client: Client) -> None:
         wanted = {

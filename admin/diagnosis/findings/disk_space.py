@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Broker, Snapshot, Topic
 from common.quantities import duration_text, size_text
+from config.migration import SOURCE_KEY
+from protocol.extensions.safeguards import Reason
 
 HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
@@ -31,10 +34,22 @@ def list_large_topics(snapshot: Snapshot, broker: Broker) -> list[tuple[int, Top
     return sorted(large, key=lambda each: -each[0])
 
 
+def find_local_retention(settings: Mapping[str, str | None]) -> int | None:
+    """Returns a topic's retention.ms, or None unless that alone decides what its disks keep."""
+    if settings.get("cleanup.policy") != "delete" or settings.get("remote.storage.enable") == "true":
+        return None
+    text = settings.get("retention.ms")
+    return int(text) if text and not settings.get(SOURCE_KEY) else None
+
+
 def advise_freeing(snapshot: Snapshot, broker: Broker, retention_ms: int) -> str:
-    """Offers `retention_ms` for a large topic, if that is known to be shorter than its retention."""
+    """Offers `retention_ms` for a large topic, if that is known to be shorter than its retention.
+
+    While retention is paused, the setting would free nothing, and then delete records when nobody expects it.
+    """
     text = "enlarge the disk, remove other files from it, or lower retention.ms of a large topic"
-    for size, topic in list_large_topics(snapshot, broker):
+    is_paused = any(each.reason == Reason.RETENTION_PAUSED for each in broker.safeguards)
+    for size, topic in () if is_paused else list_large_topics(snapshot, broker):
         if topic.retention_ms is not None and not 0 <= topic.retention_ms <= retention_ms:
             shorten = suggest_command(
                 snapshot, "config", "set", "topic", names=[topic.name, f"retention.ms={retention_ms}"]

@@ -6,10 +6,12 @@ import pytest
 
 from admin.diagnosis import kinds
 from admin.diagnosis.findings import findings
+from admin.diagnosis.findings.disk_space import advise_freeing, find_local_retention
 from admin.diagnosis.snapshot import Outcome, Snapshot
 from client.advice import advising_for, advising_viewer, command
 from commands.connecting.caller import COMPOSE_SERVICE, detect_caller
 from commands.connecting.target import Target
+from config.migration import SOURCE_KEY
 from protocol.extensions.safeguards import Reason, Safeguard
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from tests.unit.admin.diagnosis.healthy import GB, broker, healthy, probe, topic
@@ -149,6 +151,29 @@ def test_records_are_offered_for_deletion_only_if_that_can_free_the_disk(size_gb
     [problem] = list_problems(snapshot)
     expected = "config set topic orders retention.ms=86400000" if is_offered else "topic describe"
     assert list_commands(problem) == [f"barnabas {expected} -b kafka-1:9092"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({}, 5000),
+        ({SOURCE_KEY: None}, 5000),
+        ({SOURCE_KEY: "another cluster"}, None),
+        ({"cleanup.policy": "compact"}, None),
+        ({"remote.storage.enable": "true"}, None),
+    ],
+)
+def test_the_retention_of_a_topic_counts_only_if_it_frees_the_disk(settings, expected):
+    assert find_local_retention({"cleanup.policy": "delete", "retention.ms": "5000"} | settings) == expected
+
+
+def test_no_shorter_retention_is_offered_while_retention_is_paused():
+    snapshot = healthy()
+    snapshot.topics[2].partitions[0].size_bytes, snapshot.topics[2].retention_ms = 40 * GB, -1
+    full = snapshot.brokers[0]
+    assert "retention.ms=1000" in advise_freeing(snapshot, full, 1000)
+    full.safeguards = [Safeguard(reason=Reason.RETENTION_PAUSED, subject="barnabas.retention.paused", detail="")]
+    assert "retention.ms=1000" not in advise_freeing(snapshot, full, 1000)
 
 
 ADMIN = Target(config="/etc/barnabas/admin.properties", saved_as="/etc/barnabas/admin.properties")
