@@ -26,6 +26,10 @@ STEPS_WITHOUT_WAIT: Final = 16
 DECODED_BYTES_WITHOUT_WAIT: Final = 256 * 1024
 
 
+class LongSearchError(BlockingIOError):
+    """The search needs too much CPU time for the event loop. Filling a cache would not shorten it."""
+
+
 def read_records(
     log: ReadableLog,
     start_offset: int,
@@ -38,7 +42,7 @@ def read_records(
     """Like `Log.read`, but skips leading batches without a record from `start_offset` on, also across segments.
 
     The result is empty with a `first_offset` above `start_offset` only if no record lies before `max_offset`. Without
-    `wait`, a long search raises BlockingIOError too.
+    `wait`, a long search raises LongSearchError.
     """
     offset, steps = start_offset, 0
     while True:
@@ -56,7 +60,7 @@ def read_records(
             return found
         offset, steps = next_offset, steps + 1
         if steps > STEPS_WITHOUT_WAIT and not wait:
-            raise BlockingIOError
+            raise LongSearchError
 
 
 def _find_end_of_empty_batches(log: ReadableLog, offset: int, max_offset: int, wait: bool) -> int | None:
@@ -77,7 +81,7 @@ def _find_end_of_read_batch(log: ReadableLog, offset: int, size: int, max_offset
     if not may_end_before(_read_bytes(found.prefix(HEADER_BYTES), wait), offset):
         return None
     if size > DECODED_BYTES_WITHOUT_WAIT and not wait:
-        raise BlockingIOError
+        raise LongSearchError
     data = _read_bytes(found, wait)
     try:
         if not ends_before(data[:size], offset, DEFAULT_MAX_DECOMPRESSED_BYTES if wait else DECODED_BYTES_WITHOUT_WAIT):
@@ -85,7 +89,7 @@ def _find_end_of_read_batch(log: ReadableLog, offset: int, size: int, max_offset
     except DecompressionLimitError:
         if wait:
             return None
-        raise BlockingIOError from None
+        raise LongSearchError from None
     return _check_end(log, found, range(offset, RecordBatch(data[:size]).next_offset), data[size:], max_offset)
 
 

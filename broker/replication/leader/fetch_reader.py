@@ -44,7 +44,7 @@ from protocol.messages.fetch import FetchResponse
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.builder import build_batch, build_marker_without_producer
 from protocol.records.record import NO_TIMESTAMP
-from storage.empty_batches import read_records
+from storage.empty_batches import LongSearchError, read_records
 from storage.failures import storage_error
 from storage.files import File
 from storage.log import Log
@@ -138,6 +138,8 @@ class DiskLookup(NamedTuple):
     offset: int
     max_offset: int
     max_bytes: int
+    is_long: bool
+    """Whether it would be too slow for the event loop even with everything cached."""
 
 
 class FetchResult:
@@ -243,10 +245,10 @@ def read_all(
                 replica.storage_failed(error)
             data, size = error_partition_data(requested, ErrorCode.KAFKA_STORAGE_ERROR), 0
             result.is_urgent = True
-        except BlockingIOError:
-            budget = min(requested.max_bytes, remaining_bytes)
-            end_offset = _end_offset(replica.log, params)
-            result.cold.append(DiskLookup(params.read_log, replica.log, requested.fetch_offset, end_offset, budget))
+        except BlockingIOError as error:
+            budget, is_long = min(requested.max_bytes, remaining_bytes), isinstance(error, LongSearchError)
+            offset, end_offset = requested.fetch_offset, _end_offset(replica.log, params)
+            result.cold.append(DiskLookup(params.read_log, replica.log, offset, end_offset, budget, is_long))
             min_one_batch = False
             if len(result.cold) >= LOOKUPS_MAX:
                 remaining_bytes = 0

@@ -9,7 +9,7 @@ from protocol.apis import FETCH
 from protocol.extensions.scrub_status import DEBUGGING_REPLICA_ID
 from protocol.messages.fetch import FetchResponse
 from protocol.records.batch import iter_batches
-from storage.empty_batches import STEP_BYTES, STEPS_WITHOUT_WAIT
+from storage.empty_batches import STEP_BYTES, STEPS_WITHOUT_WAIT, read_records
 from storage.transaction_index import AbortedTransaction
 from tests.support.log_shapes import ROLL, data_batch, empty_batch, first_for_consumer, random_shape, write_shape
 from tests.support.waiting import NEVER_MS, until
@@ -109,9 +109,17 @@ async def test_min_bytes_counts_only_the_bytes_that_are_sent(node, epoch):
         assert [each.base_offset for each in iter_batches((await waiting).records)] == [50, 51, 52, 53]
 
 
-async def test_a_very_long_run_of_empty_batches(node):
+async def test_a_very_long_run_of_empty_batches_is_searched_once(node, monkeypatch):
+    blocking_reads = []
+
+    def read_and_count(*arguments, wait=True, **options):
+        blocking_reads.append(wait)
+        return read_records(*arguments, wait=wait, **options)
+
+    monkeypatch.setattr("broker.replication.leader.fetch_reader.read_records", read_and_count)
     count = (STEPS_WITHOUT_WAIT + 1) * STEP_BYTES // 60
     last = data_batch(count, count + 1)
     await create(node, "t", [b"".join(empty_batch(each, each + 1) for each in range(count)), last])
     async with connected(node) as client:
         assert (await fetch(client, "t", 0)).records == last
+    assert sum(blocking_reads) == 1
