@@ -13,6 +13,7 @@ from bench.fleet.page import DATA as FLEET_DATA
 from bench.fleet.page import by_server
 from bench.generated_rows import GENERATED_ROWS
 from bench.operations.page import DATA as OPERATIONS_DATA
+from bench.operations.page import compare_with_kafka
 from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
@@ -74,7 +75,8 @@ def comparison(results: Results, fleet_results: Results, operations: Results) ->
         stored = {fleet.STEADY: fleet_results, _RESTARTS: operations}.get(row, results)
         if row in stored and figure in stored.figures(row, "kafka"):
             ours, theirs = (stored.median(row, server, figure) for server in (BARNABAS, KAFKA))
-            ratio = compare(by_server(stored.measured(row), figure), KAFKA)
+            rounds = by_server(stored.measured(row), figure)
+            ratio = compare_with_kafka(rounds) if stored is operations else compare(rounds, KAFKA)
             if not ratio.is_publishable:
                 continue
             lines.append(

@@ -6,13 +6,26 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Final
 
-from bench.comparison import BARNABAS, KAFKA, ByServer, compare
+from bench.comparison import BARNABAS, KAFKA, ByServer, Comparison, compare
 from bench.operations.scenarios import SCENARIOS, Rows
 from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
 from bench.results import Conditions, Results, describe_conditions, median_and_spread, server_title
 
 DATA: Final = Path("bench/operations.json")
 """Relative to the repository's root."""
+
+
+class _Operation(Comparison):
+    """A round lasts seconds and depends on the disk, so its noise is rarely within the limit of other benchmarks."""
+
+    @property
+    def is_publishable(self) -> bool:
+        """Also true if the noise leaves no doubt which server is faster."""
+        return super().is_publishable or abs(self.ratio.value - 1) > self.ratio.value * self.noise
+
+
+def compare_with_kafka(rounds: ByServer) -> Comparison:
+    return _Operation(*compare(rounds, KAFKA))
 
 
 def publish(scenario: str, conditions: Conditions, rows: Rows, root: Path = ROOT) -> None:
@@ -44,10 +57,10 @@ def sections(results: Results) -> list[Section]:
 def _format_table(rows: dict[str, ByServer], kafka_title: str) -> str:
     lines = [f"| seconds to | Barnabas | {kafka_title} | ratio |", "|---|---:|---:|---:|"]
     for row, rounds in rows.items():
-        cells = median_and_spread(rounds[BARNABAS]), median_and_spread(rounds[KAFKA]), compare(rounds, KAFKA).format()
-        lines.append(f"| {row} | {' | '.join(cells)} |")
-    if not all(compare(rounds, KAFKA).is_publishable for rounds in rows.values()):
-        lines += ["", "A dash means that the rounds were too noisy for a ratio."]
+        ours, theirs = median_and_spread(rounds[BARNABAS]), median_and_spread(rounds[KAFKA])
+        lines.append(f"| {row} | {ours} | {theirs} | {compare_with_kafka(rounds).format()} |")
+    if not all(compare_with_kafka(rounds).is_publishable for rounds in rows.values()):
+        lines += ["", "A dash means that the rounds were too noisy to tell which is faster."]
     return "\n".join(lines)
 
 

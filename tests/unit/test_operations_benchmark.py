@@ -74,6 +74,12 @@ def test_published_rows_reach_the_pages_and_noise_hides_no_slower_row(tmp_path):
     assert "at commit abc1234" in (tmp_path / METHOD).read_text()
 
 
+@pytest.mark.parametrize(("kafka_s", "expected"), [(10, "0.20 ± 0.05"), (2.5, "–"), (1.9, "–"), (1, "2.0 ± 0.5")])
+def test_a_noisy_operation_has_a_ratio_only_if_the_noise_cannot_reverse_it(kafka_s, expected):
+    rounds = {"barnabas": [2, 2, 2], "control": [1.6, 1.6, 1.6], "kafka": [kafka_s] * 3}
+    assert page.compare_with_kafka(rounds).format() == expected
+
+
 def test_the_pages_show_the_stored_operations():
     for section in page.sections(Results(ROOT / page.DATA)):
         for part in section.parts():
