@@ -119,7 +119,8 @@ def compaction(subject: Subject) -> Turns:
     """Compacting a log in which most records are outdated, with and without compression."""
     batch_count = subject.scaled(30_000)
     records = batch_count * KEYED_BATCH_RECORDS
-    config = {"segment.bytes": str(32 << 20), "segment.ms": str(HOUR_MS)}
+    # A pass leaves out a segment that is still being synced. With the default ratio, no second pass would follow.
+    config = {"segment.bytes": str(32 << 20), "segment.ms": str(HOUR_MS), "min.cleanable.dirty.ratio": "0.01"}
     with subject.running(1, {**PROMPT_DELETION, "log.cleaner.backoff.ms": "20"}) as cluster:
         node = cluster.nodes[1]
         checkpoint = node.data / "cleaner-offset-checkpoint"
