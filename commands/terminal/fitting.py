@@ -6,8 +6,9 @@ A table that is too wide gives up as little as possible, in this order:
 2. Columns without any value are left out.
 3. Cells are shortened, and long messages go below their row.
 4. Optional columns are left out.
-5. A column that has the same value in every row becomes a line above the table.
-6. The longest names go below their row too.
+
+If that would not be enough, two steps come before the last, so that optional columns can use the width that they free:
+a column that has the same value in every row becomes a line above the table, and the longest names go below their row.
 
 A column is shortened or left out only if its `Column` allows that.
 """
@@ -59,14 +60,15 @@ def fit_table(columns: Sequence[Column], rows: Sequence[Sequence[str]], width: i
         if _total(required, NARROW_GAP) > width and len(required) > 1 and len({*cells[index]}) == 1:
             constant.append(index)
             del required[index], least[index]
+    for index in sorted(required, key=lambda each: least[each] - words[each], reverse=True):
+        if (excess := _total(required, NARROW_GAP) - width) > 0 and not columns[index].min_width:
+            fitting = (each for each in map(text_width, cells[index]) if each <= least[index] - excess)
+            required[index] = least[index] = max([words[index], *fitting])
     hidden = []
     for index in optional:
         if _total(least, NARROW_GAP) > width and len(least) > 1:
             hidden.append(index)
             del least[index]
-    for index in sorted(least, key=lambda each: least[each] - words[each], reverse=True):
-        if _total(least, NARROW_GAP) > width and not columns[index].min_width:
-            least[index] = words[index]
     widths = _widen(_widen(least, wanted, width), whole, width)
     return Layout(widths, NARROW_GAP, sorted(hidden), sorted(constant))
 

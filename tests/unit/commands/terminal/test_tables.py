@@ -116,6 +116,17 @@ def test_a_name_is_never_shortened_and_goes_above_the_table_if_all_rows_share_it
     assert [each.split() for each in lines[2:]] == [["a"], ["group:"], [name], ["y", "b"]]
 
 
+def test_a_name_that_goes_below_its_row_costs_the_other_rows_no_column():
+    columns, name = (Column("group"), Column("state", drop_order=1), Column("lag", is_number=True)), "x" * 38
+    lines = lines_of(columns, [(name, "Empty", "1"), ("billing-service", "Stable", "2")], 40)
+    assert [each.split() for each in lines[2:]] == [
+        ["Empty", "1"],
+        ["group:"],
+        [name],
+        ["billing-service", "Stable", "2"],
+    ]
+
+
 @given(st.lists(TEXT, min_size=2, max_size=2), st.integers(20, 60))
 def test_wide_characters_are_shortened_to_the_terminals_width(cells, width):
     columns = (Column("key", min_width=8), Column("value", min_width=8))
