@@ -18,7 +18,7 @@ from storage.files import BytesReader, File, PositionalReader
 from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError, StoreError
 from storage.remote.folder_store import DiskFolderStore
-from storage.remote.jobs import READ_BYTES, read_range
+from storage.remote.jobs import read_range
 from storage.remote.manifest import (
     INDEX_NAMES,
     ByteRange,
@@ -55,6 +55,8 @@ downloaded in large blocks. The scanned batches are in a block that the fetch ne
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 
+_PART_BYTES: Final = 256 << 10
+"""The size of the pieces of an upload. With pieces of 1 MiB, an upload to a folder took longer and more CPU time."""
 _OFFSET_BYTES: Final = 8
 _CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
 """Maps each magic value (message format) to the position of the compression codec's byte within a batch."""
@@ -86,7 +88,7 @@ class CopySegment:
         compresses = options.compresses and not (options.skips_compressed_segments and _is_compressed(file))
         positions: Sequence[int]
         if cipher is None and not compresses:
-            parts: Iterator[Buffer] = read_range(file, 0, self.size)
+            parts: Iterator[Buffer] = read_range(file, 0, self.size, _PART_BYTES)
             positions = range(0, self.size, options.chunk_bytes)
         else:
             positions = []
@@ -123,8 +125,8 @@ class CopySegment:
                     chunk = cipher.encrypt(chunk)
             positions.append(position)
             position += len(chunk)
-            for part_start in range(0, len(chunk), READ_BYTES):
-                yield chunk[part_start : part_start + READ_BYTES]
+            for part_start in range(0, len(chunk), _PART_BYTES):
+                yield chunk[part_start : part_start + _PART_BYTES]
             del chunk
 
 
