@@ -54,6 +54,7 @@ BATCH_RECORDS = 100
 PROBES_PER_S = 1000
 COLD_SEGMENTS = 8
 COLD_SEGMENT_BYTES = 16 << 20
+FETCH_BYTES = 1 << 20
 PRODUCE_VERSION, FETCH_VERSION = 8, 11
 DEADLINE_S = 120
 
@@ -62,6 +63,16 @@ class Connection:
     def __init__(self, port: int) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=DEADLINE_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._buffer = memoryview(bytearray(2 * FETCH_BYTES))
+
+    def _receive_exactly(self, size: int) -> memoryview:
+        """Reuses one buffer. Allocating a megabyte for each response took longer than the server's work."""
+        position = 0
+        while position < size:
+            count = self.socket.recv_into(self._buffer[position:size])
+            assert count, "the connection was closed, or the response is too large"
+            position += count
+        return self._buffer[:size]
 
     def produce(self, request: bytes) -> None:
         self.socket.sendall(request)
@@ -70,12 +81,13 @@ class Connection:
 
     def fetch(self, topic: str, offset: int) -> int:
         """Fetches until records come, and returns the offset after them."""
-        partition = FetchRequest.FetchPartition(fetch_offset=offset, partition_max_bytes=1 << 20)
+        partition = FetchRequest.FetchPartition(fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
         topics = [FetchRequest.FetchTopic(topic=topic, partitions=[partition])]
         request = frame(FetchRequest(max_wait_ms=500, min_bytes=1, max_bytes=50 << 20, topics=topics), FETCH_VERSION)
         for _ in range(2 * DEADLINE_S):
             self.socket.sendall(request)
-            found = decode(FetchResponse, FETCH_VERSION, receive(self.socket), 4).responses[0].partitions[0]
+            response = self._receive_exactly(int.from_bytes(self._receive_exactly(4)))
+            found = decode(FetchResponse, FETCH_VERSION, response, 4).responses[0].partitions[0]
             assert not found.error_code, found
             records, position, batch = memoryview(found.records or b""), 0, None
             # The last batch may be cut off.

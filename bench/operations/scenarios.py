@@ -34,7 +34,7 @@ SCENARIOS: Final[Mapping[str, Scenario]] = {
         Scenario(restarts, warm_up=0, is_short=True),
         Scenario(recovery, warm_up=0, is_short=True),
         Scenario(compaction, warm_up=1, is_short=True),
-        Scenario(replica, warm_up=2, is_short=True),
+        Scenario(replica, warm_up=4, is_short=True),
         Scenario(absence, warm_up=1, is_short=True),
         Scenario(queue, warm_up=3),
         Scenario(group, warm_up=0),  # `bench.groups` has its own warm-up.
