@@ -21,6 +21,7 @@ from client.client import Client
 from client.errors import ClientError, UnreachableError
 from client.log_dirs import leader_sizes
 from client.offsets import offsets_from
+from client.partial_reader import BROKER_TIMEOUT_S
 from client.tiered_storage import tiered_partitions
 from client.time_lag import ask_time_lags
 from gateway.console.charts.live_history import Point, append_sample
@@ -38,8 +39,11 @@ FIRST_PAUSE_S: Final = 0.5
 """The pause after the first poll of the cluster. It is short, because rates can be shown only after the second poll."""
 WATCHED_S: Final = 20.0
 """How long the console keeps polling the cluster after the last page request."""
-FIRST_POLL_S: Final = 15.0
-"""How long a page waits for the first poll of the cluster."""
+FIRST_POLL_S: Final = 5 * BROKER_TIMEOUT_S
+"""How long a page waits for the first poll of the cluster.
+
+If two of three nodes hang, a request to each node times out, because the third cannot list its groups either.
+"""
 SECOND_POLL_S: Final = 2.0
 """How long a page that shows rates waits for the second poll."""
 FEW_PARTITIONS: Final = 500
