@@ -68,6 +68,9 @@ def _describe_slower(rows: dict[str, ByServer], is_complete: bool) -> str:
     """Also names a row that is too noisy for a ratio, so that noise cannot hide it."""
     slower = [row for row, rounds in rows.items() if compare(rounds, KAFKA).ratio.value > 1]
     sentences = [f"Apache Kafka took less time to {'; '.join(slower)}."] if slower else []
+    unclear = [row for row, rounds in rows.items() if not (row in slower or compare_with_kafka(rounds).is_publishable)]
+    if unclear:
+        sentences.append(f"Within the noise, Apache Kafka was as fast to {'; '.join(unclear)}.")
     if not is_complete:
         sentences.append("Apache Kafka may also be faster at operations that have not been measured.")
     return " ".join(sentences) or "Apache Kafka was faster at none of the [operations](#operations)."
