@@ -5,7 +5,8 @@ groups, each sample covers only some of the groups, to limit its cost. Metadata 
 refreshed every few samples, after a failure, and while a broker is down.
 
 A failed request does not show that its broker is down. For example, a coordinator that has lost its followers answers
-no request about groups, but still serves offsets. So a broker counts as silent only if it also fails a trivial request.
+no request about groups, but still serves offsets. So a broker counts as silent only if it fails a trivial request. That
+request comes first, so that a silent broker costs only one timeout.
 """
 
 from __future__ import annotations
@@ -87,8 +88,14 @@ class ClusterSampler:
     def sample(self) -> OffsetSample:
         """Returns the current end offsets and group offsets. Raises ClientError if no broker responds."""
         self._failures = {part: {} for part in _Part}
-        if self._samples_count % METADATA_EVERY_SAMPLES == 0:
-            self._refresh()
+        is_refresh_due = self._samples_count % METADATA_EVERY_SAMPLES == 0
+        if is_refresh_due:
+            self._refresh_metadata()
+        trivial = MetadataRequest(topics=[])
+        for broker in self.snapshot.brokers:
+            self._ask(broker.id, _Part.ANY_RESPONSE, partial(self._client.ask, trivial, MetadataResponse, broker.id))
+        if is_refresh_due:
+            self._refresh_groups()
         self._samples_count += 1
         ends: dict[TopicPartition, int] = {}
         at_s = self._clock()
@@ -135,15 +142,9 @@ class ClusterSampler:
             elif may_retry and isinstance(error, UnreachableError):
                 return self._ask(broker, part, request, may_retry=False)
             self._failures[part][broker] = str(error)
-        if part is not _Part.ANY_RESPONSE:
-            self._probe(broker)
         return None
 
-    def _probe(self, broker: int) -> None:
-        trivial = MetadataRequest(topics=[])
-        self._ask(broker, _Part.ANY_RESPONSE, partial(self._client.ask, trivial, MetadataResponse, broker))
-
-    def _refresh(self) -> None:
+    def _refresh_metadata(self) -> None:
         response = self._metadata = self._client.retry(lambda: ask_metadata(self._client))
         self.snapshot.cluster_id = response.cluster_id
         self.snapshot.brokers, self.snapshot.topics = brokers_of(response), topics_of(response)
@@ -155,10 +156,11 @@ class ClusterSampler:
                 if each.leader is not None:
                     leaders[each.leader][TopicPartition(topic.name, each.number)] = LATEST
         self._leaders = dict(leaders)
+
+    def _refresh_groups(self) -> None:
         groups: dict[str, tuple[int, str]] = {}
         self._types, self._non_consumers = {}, set()
         for broker in self.snapshot.brokers:
-            self._probe(broker.id)  # Asked second, a silent broker would cost two timeouts.
             for group in self._ask(broker.id, _Part.GROUPS, partial(_list_groups, self._client, broker.id)) or ():
                 groups[group.group_id] = broker.id, group.group_state
                 self._types[group.group_id] = group.group_type

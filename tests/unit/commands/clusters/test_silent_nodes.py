@@ -44,3 +44,22 @@ def test_a_silent_node_is_waited_for_once(read, capsys):
 
     cluster.run(test)
     assert read is sample or "billing" in capsys.readouterr().out
+
+
+def test_a_node_that_falls_silent_between_two_samples_is_waited_for_once():
+    cluster = TopicCluster(3, {})
+
+    def sample_twice():
+        with Client([Address(cluster.machines[0].host, PORT)]) as client:
+            sampler = ClusterSampler(client, time.monotonic)
+            assert not sampler.sample().silent
+            cluster.cut_off_clients(cluster.machines[1])
+            began_s = time.monotonic()
+            assert list(sampler.sample().silent) == [2]
+            assert 1 <= round((time.monotonic() - began_s) / BROKER_TIMEOUT_S, 3) < 2
+
+    async def test():
+        await cluster.create("orders", [1], [2], [3])
+        await run_blocking(cluster, sample_twice)
+
+    cluster.run(test)
