@@ -9,6 +9,7 @@ A table that is too wide gives up as little as possible, in this order:
 
 If that would not be enough, two steps come before the last, so that optional columns can use the width that they free:
 a column that has the same value in every row becomes a line above the table, and the longest names go below their row.
+So does a name that takes over half of the width, unless most rows have one.
 
 A column is shortened or left out only if its `Column` allows that.
 """
@@ -61,9 +62,12 @@ def fit_table(columns: Sequence[Column], rows: Sequence[Sequence[str]], width: i
             constant.append(index)
             del required[index], least[index]
     for index in sorted(required, key=lambda each: least[each] - words[each], reverse=True):
-        if (excess := _total(required, NARROW_GAP) - width) > 0 and not columns[index].min_width:
-            fitting = (each for each in map(text_width, cells[index]) if each <= least[index] - excess)
-            required[index] = least[index] = max([words[index], *fitting])
+        if _total(least, NARROW_GAP) > width and not columns[index].min_width:
+            sizes = list(map(text_width, cells[index]))
+            limit = least[index] - max(0, _total(required, NARROW_GAP) - width)
+            if 2 * sum(each > width // 2 for each in sizes) <= len(sizes):
+                limit = min(limit, width // 2)
+            required[index] = least[index] = max([words[index], *(each for each in sizes if each <= limit)])
     hidden = []
     for index in optional:
         if _total(least, NARROW_GAP) > width and len(least) > 1:

@@ -116,8 +116,9 @@ def test_a_name_is_never_shortened_and_goes_above_the_table_if_all_rows_share_it
     assert [each.split() for each in lines[2:]] == [["a"], ["group:"], [name], ["y", "b"]]
 
 
-def test_a_name_that_goes_below_its_row_costs_the_other_rows_no_column():
-    columns, name = (Column("group"), Column("state", drop_order=1), Column("lag", is_number=True)), "x" * 38
+@pytest.mark.parametrize("length", [30, 38])
+def test_one_long_name_costs_the_other_rows_no_column(length):
+    columns, name = (Column("group"), Column("state", drop_order=1), Column("lag", is_number=True)), "x" * length
     lines = lines_of(columns, [(name, "Empty", "1"), ("billing-service", "Stable", "2")], 40)
     assert [each.split() for each in lines[2:]] == [
         ["Empty", "1"],
