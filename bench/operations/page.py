@@ -55,10 +55,10 @@ def sections(results: Results) -> list[Section]:
 
 
 def _format_table(rows: dict[str, ByServer], kafka_title: str) -> str:
-    lines = [f"| seconds to | Barnabas | {kafka_title} | ratio |", "|---|---:|---:|---:|"]
+    lines = [f"| | unit | Barnabas | {kafka_title} | ratio |", "|---|---|---:|---:|---:|"]
     for row, rounds in rows.items():
         ours, theirs = median_and_spread(rounds[BARNABAS]), median_and_spread(rounds[KAFKA])
-        lines.append(f"| {row} | {ours} | {theirs} | {compare_with_kafka(rounds).format()} |")
+        lines.append(f"| {row} | s | {ours} | {theirs} | {compare_with_kafka(rounds).format()} |")
     if not all(compare_with_kafka(rounds).is_publishable for rounds in rows.values()):
         lines += ["", "A dash means that the rounds were too noisy to tell which is faster."]
     return "\n".join(lines)

@@ -69,7 +69,7 @@ def test_published_rows_reach_the_pages_and_noise_hides_no_slower_row(tmp_path):
     page.publish("replica", CONDITIONS, {"copy": noisy}, tmp_path)
     page.publish("restarts", CONDITIONS, {"stop": steady}, tmp_path)
     manual = (tmp_path / PERFORMANCE).read_text()
-    assert "| stop | 1 (1–1) | 4 (4–4) | 0.25 ± 0.01 |\n| copy | 3 (3–3) | 2 (2–2) | – |\n\nA dash" in manual
+    assert "| stop | s | 1 (1–1) | 4 (4–4) | 0.25 ± 0.01 |\n| copy | s | 3 (3–3) | 2 (2–2) | – |\n\nA dash" in manual
     assert "Apache Kafka took less time to copy. Apache Kafka may also be faster" in manual
     assert "at commit abc1234" in (tmp_path / METHOD).read_text()
     page.publish("replica", CONDITIONS, {"copy": noisy | {"kafka": [4, 4, 4]}}, tmp_path)
