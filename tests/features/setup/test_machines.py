@@ -82,7 +82,7 @@ def test_the_remedies_of_doctor_work(nodes):
     assert "votes too" in fourth.run("join", 4, *fourth.place, "--vote").stderr
     first.run("cluster", "remove-controller", 3, "-y")
     advice = first.run("doctor", code=1).stdout
-    third.run(*re.search(r"sudo barnabas (join 3 .*?--vote)", advice)[1].split())
+    third.run(*re.search(r"barnabas (join 3 .*?--vote)", advice)[1].split())
     first.run(*re.search(r"barnabas (cluster remove-controller \d)", advice)[1].split(), "-y")
     first.run("cluster", "can-stop", 1, 4, "--wait", "--timeout=2m")
     assert "-machine" not in first.run("doctor", code=None).stdout
