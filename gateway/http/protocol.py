@@ -1,9 +1,12 @@
-"""Fixes three shortcomings in uvicorn's HTTP/1.1 protocol class, the one that is based on httptools (llhttp).
+"""Fixes four shortcomings in uvicorn's HTTP/1.1 protocol class, the one that is based on httptools (llhttp).
 
 - uvicorn does not limit the size of a request's headers.
 - uvicorn does not limit the time that a client may take to send the headers.
 - uvicorn drops the body of a request that offers a protocol upgrade. Java's HttpClient offers an upgrade to HTTP/2 by
   default.
+- Since version 0.59, uvicorn rejects a request that has no Host header, or two. Simple health checks and some proxies
+  send such requests, and earlier releases of Barnabas served them. Browsers, against which the services check the
+  host's name, always send one.
 
 uvicorn's other HTTP/1.1 class is based on the h11 library, and is too slow: a produce request to the REST proxy would
 take about 50% more CPU time.
@@ -96,7 +99,11 @@ class HttpProtocol(HttpToolsProtocol):
         self._unset_keepalive_if_required()
         self._unfinished_bytes = 0
         if not self.parser.should_upgrade():
+            # uvicorn counts the Host headers in this list. The service gets the original list, through the scope.
+            sent = self.headers
+            self.headers = [(b"host", b""), *(each for each in sent if each[0] != b"host")]
             super().on_headers_complete()
+            self.headers = sent
             self.cycle.transport = _ResponseTransport(self.transport, self.loop)  # type: ignore[assignment]
 
     def on_body(self, body: bytes) -> None:

@@ -21,7 +21,8 @@ LAST = b"GET /last HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"
 
 
 async def echo(request):
-    return {"query": request.query, "body": (await request.body()).decode()}
+    hosts = [value.decode() for name, value in request.scope["headers"] if name == b"host"]
+    return {"query": request.query, "body": (await request.body()).decode(), "hosts": hosts}
 
 
 @pytest.fixture(scope="module")
@@ -89,6 +90,17 @@ def test_a_large_body_and_large_headers_within_the_limit_are_accepted(port):
 def test_an_ambiguous_request_is_rejected(port, request_bytes):
     received = exchange(port, request_bytes + LAST)
     assert received.startswith(b"HTTP/1.1 400") and not bodies(received)
+
+
+@pytest.mark.parametrize(
+    ("lines", "hosts"),
+    [(b"", b"[]"), (b"Host: h\r\nHost: h:80\r\n", b'["h","h:80"]')],
+    ids=["a health check by hand", "a proxy that sets it twice"],
+)
+def test_a_request_without_exactly_one_host_reaches_the_service_as_it_was_sent(port, lines, hosts):
+    received = exchange(port, POST.replace(b"Host: h\r\n", lines) + LAST)
+    assert bodies(received) == [b"abc", b""]
+    assert re.findall(rb'"hosts":(\[.*?\])', received) == [hosts, b'["h"]']
 
 
 def test_a_long_pipeline_is_served_in_order(port):
