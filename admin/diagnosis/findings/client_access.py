@@ -8,6 +8,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.node_health import find_closed_ports
+from admin.diagnosis.findings.node_remedies import SHOW_JOURNAL
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Broker, Snapshot
 from admin.revocation import ADMIN_USER, REGISTRY_USER
@@ -15,7 +16,6 @@ from client.addresses import Address
 from protocol.extensions.client_access import CLIENTS_LISTENER
 
 _READ_LOG: Final = "check the node's log on {host} (with --dir, it is node.log in that folder)"
-_JOURNAL: Final = "sudo journalctl -u barnabas"
 _WITHOUT_LOGIN: Final = {
     AccessOutcome.PASSWORD_REFUSED: f"the password of {ADMIN_USER} is rejected",
     AccessOutcome.NO_PASSWORD: f"this command does not have the password of {ADMIN_USER}",
@@ -69,7 +69,7 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
             Severity.CRITICAL,
             f"logins fail at {name}: {probe.error}",
             join_steps(
-                advise(_READ_LOG.format(host=broker.host), _JOURNAL),
+                advise(_READ_LOG.format(host=broker.host), SHOW_JOURNAL),
                 "Also check its connection limits, and any proxy in front of it",
             ),
             subject,
@@ -111,7 +111,7 @@ def _of_registry(probe: AccessProbe, broker: Broker) -> Finding:
     if not probe.is_conclusive:
         return _describe_unchecked(probe, name)
     remedy = join_steps(
-        advise(_READ_LOG.format(host=broker.host), _JOURNAL),
+        advise(_READ_LOG.format(host=broker.host), SHOW_JOURNAL),
         "If the registry's ACLs are missing, repeat `init` on the first machine",
         advise(f"If its user {REGISTRY_USER} was deleted or has another password", "sudo barnabas replace-key"),
     )

@@ -7,7 +7,7 @@ import pytest
 from admin.diagnosis import kinds
 from admin.diagnosis.findings import findings
 from admin.diagnosis.findings.disk_space import advise_freeing, find_local_retention
-from admin.diagnosis.snapshot import Outcome, Snapshot
+from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Outcome, Snapshot
 from client.advice import advising_for, advising_viewer, command
 from commands.connecting.caller import COMPOSE_SERVICE, detect_caller
 from commands.connecting.target import Target
@@ -118,6 +118,14 @@ def test_the_advice_names_every_placeholder_of_its_commands(kind, setup):
     for each in findings(set_up(snapshot, setup) if snapshot.brokers else snapshot):
         for advice, lines in re.findall(r"^(\S.*):((?:\n  .*)+)", each.remedy, re.MULTILINE):
             assert [word for word in lines.split() if re.fullmatch("[A-Z_]{2,}", word) and word not in advice] == []
+
+
+@pytest.mark.parametrize("service", ["client_listener", "registry"])
+def test_a_failing_service_of_a_node_in_a_folder_has_no_journal(service):
+    snapshot = set_up(healthy(), "folder")
+    setattr(snapshot.brokers[0], service, AccessProbe("kafka-1", 9094, AccessOutcome.FAILS, "closed"))
+    [problem] = list_problems(snapshot)
+    assert list_commands(problem)[0] == 'tail -n 50 "$BARNABAS_DIR/node.log"'
 
 
 @pytest.mark.parametrize("has_running_replica", [False, True])
