@@ -29,7 +29,9 @@ def describe_run(test: pytest.Function) -> str:
     directory = arguments.get("tmp_path")
     if isinstance(directory, Path):
         lines.append(f"data and logs are kept in {directory}")
-        for log in sorted(directory.rglob("node.log"))[:LOGS_MAX]:
+        # The test's processes may still remove folders. `os.walk` skips those, where `Path.rglob` would raise.
+        logs = [Path(folder, "node.log") for folder, _, names in os.walk(directory) if "node.log" in names]
+        for log in sorted(logs)[:LOGS_MAX]:
             lines.append(f"\n{log} ends with:")
             lines += _read_last_lines(log)
     return "\n".join(lines)
