@@ -144,6 +144,7 @@ def test_the_manual_installs_replaces_and_removes_it_with_pipx(repository, tmp_p
     assert not (tmp_path / "bin/barnabas").exists()
 
 
+@pytest.mark.timeout(3000)  # It builds the C extension six times.
 def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_one(repository, tmp_path):
     clone = shutil.copytree(repository[0], tmp_path / "clone")
     _, installation = blocks("start/install", "In a virtual environment", "sh")

@@ -76,6 +76,7 @@ def run_tests(python, path, folder, marks=QUICK, **variables):
     run(python, "-m", "pytest", *options, path, **variables)
 
 
+@pytest.mark.timeout(3000)  # The first case also creates the environment.
 @pytest.mark.parametrize("path", EXTENSION_TESTS)
 def test_the_extension_passes_its_tests(python, path, tmp_path):
     run_tests(python, path, tmp_path, EXTENSION_TESTS[path])
