@@ -52,12 +52,19 @@ def aiven_settings(folder: Path) -> dict[str, str]:
     }
 
 
-def offset_at(bootstrap: str, topic: str, timestamp: int, *, version: int = 9) -> int:
-    """Returns an offset of partition 0 from its leader; -1 if there is none, or after an error."""
+def list_offset(
+    bootstrap: str, topic: str, timestamp: int, *, version: int = 9
+) -> ListOffsetsResponse.ListOffsetsPartitionResponse:
+    """Returns the broker's response for partition 0, with its error code."""
     partition = ListOffsetsRequest.ListOffsetsPartition(partition_index=0, timestamp=timestamp)
     topics = [ListOffsetsRequest.ListOffsetsTopic(name=topic, partitions=[partition])]
     response = ask(bootstrap, ListOffsetsRequest(replica_id=-1, topics=topics), version, ListOffsetsResponse)
-    found = response.topics[0].partitions[0]
+    return response.topics[0].partitions[0]
+
+
+def offset_at(bootstrap: str, topic: str, timestamp: int, *, version: int = 9) -> int:
+    """Returns an offset of partition 0 from its leader; -1 if there is none, or after an error."""
+    found = list_offset(bootstrap, topic, timestamp, version=version)
     return -1 if found.error_code else found.offset
 
 

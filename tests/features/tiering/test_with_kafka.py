@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 from confluent_kafka.admin import NewTopic
 
+from protocol.errors import ErrorCode
 from tests.support.apache_kafka import CLUSTER_ID, ApacheKafka
 from tests.support.librdkafka import admin, cluster_of, create_topic, producer, read_all
 from tests.support.lines import run_line
@@ -17,6 +18,7 @@ from tests.support.tiering import (
     LATEST,
     TIERED_TOPIC,
     aiven_settings,
+    list_offset,
     objects_in,
     offset_at,
     wait_until_remote,
@@ -57,16 +59,27 @@ class History:
         self.offsets.append(message.offset())
         self.timestamps.append(message.timestamp()[1])
 
-    def check(self, bootstrap):
+    def check(self, broker):
+        bootstrap = broker.bootstrap
         wait_until(lambda: offset_at(bootstrap, TOPIC, 1) == 0, "the remote segments are known")
         assert offset_at(bootstrap, TOPIC, EARLIEST) == 0
         for timestamp in self.rng.sample(self.timestamps, 10):
-            first, found = self.offsets[self.timestamps.index(timestamp)], offset_at(bootstrap, TOPIC, timestamp)
+            first, found = self.offsets[self.timestamps.index(timestamp)], find_offset(broker, timestamp)
             # A transaction's marker may be written after the next transaction's records got their timestamps.
             assert found == first or (0 < found < first and found not in self.offsets)
         records = read_all(bootstrap, TOPIC)
         assert [(each.offset, each.value) for each in records] == list(zip(self.offsets, self.values, strict=True))
         assert [each.value for each in read_all(bootstrap, TOPIC, isolation="read_committed")] == self.committed
+
+
+def find_offset(broker, timestamp):
+    found = list_offset(broker.bootstrap, TOPIC, timestamp)
+    # Kafka has a race: if its remote lookup ends while `DelayedRemoteListOffsets.tryComplete` runs, it can report a
+    # timeout at once. Barnabas must answer the first request.
+    if isinstance(broker, ApacheKafka) and found.error_code == ErrorCode.REQUEST_TIMED_OUT:
+        found = list_offset(broker.bootstrap, TOPIC, timestamp)
+    assert found.error_code == ErrorCode.NONE
+    return found.offset
 
 
 def settings_of(tmp_path, compresses, encrypts):
@@ -127,18 +140,18 @@ def test_barnabas_and_kafka_take_turns_on_one_directory_and_store(tmp_path, comp
         kafka.stop()
         by_kafka = len(manifests(tmp_path))
 
-        history.check(ours.start().bootstrap)
+        history.check(ours.start())
         history.write(ours.bootstrap)
         assert ours.stop() == 0
         assert " ERROR " not in ours.log_text()
         assert len(manifests(tmp_path)) > by_kafka >= 3
         assert len({str(shape(each)) for each in manifests(tmp_path)}) == 1
 
-        history.check(kafka.start().await_broker().bootstrap)
+        history.check(kafka.start().await_broker())
         history.write(kafka.bootstrap)
         kafka.stop()
 
-        history.check(ours.start().bootstrap)
+        history.check(ours.start())
         assert segment_files(tmp_path)
         assert run_line(f"topic delete {TOPIC} --yes", ours.bootstrap).code == 0
         wait_until(lambda: not segment_files(tmp_path), "the objects of both are deleted")
@@ -173,11 +186,11 @@ def test_barnabas_and_kafka_run_in_one_cluster(tmp_path):
         history.write(kafka.bootstrap)
 
         move_to(2)
-        history.check(ours.bootstrap)
+        history.check(ours)
         history.write(ours.bootstrap)
 
         move_to(1)
-        history.check(kafka.bootstrap)
+        history.check(kafka)
         assert {each["remoteLogSegmentMetadata"]["brokerId"] for each in manifests(tmp_path)} == {1, 2}
 
         end = offset_at(kafka.bootstrap, TOPIC, LATEST)
