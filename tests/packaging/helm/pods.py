@@ -1,12 +1,15 @@
 """Runs the first container of rendered pods as processes: a pod is a folder and a loopback address."""
 
 import re
+import shutil
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 
 from tests.support.launcher import ServerProcess
 from tests.support.needs import needs_linux
 from tests.support.ports import free_ports
+from tests.support.waiting import DEADLINE_S
 
 DOMAIN = "kafka-nodes.default.svc.cluster.local"
 PORTS = ("9091", "9092", "9093", "9404")
@@ -38,6 +41,17 @@ class LocalPods(ExitStack):
         self.callback(process.kill)
         process.spawn(variables, command=[self._relocate(name, each) for each in command or container["command"]])
         return process
+
+    def get(self, name, path):
+        """Returns the body of a route on the pod's metrics port."""
+        with closing(HTTPConnection(self.addresses[name], self._ports["9404"], timeout=DEADLINE_S)) as connection:
+            connection.request("GET", path)
+            return connection.getresponse().read().decode()
+
+    def replace_with_empty_volume(self, process):
+        process.kill()
+        shutil.rmtree(process.directory)
+        return self.spawn(process.directory.name)
 
     def _mount(self, pod, path, volume):
         folder = self._folder / pod / path.lstrip("/")

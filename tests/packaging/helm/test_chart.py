@@ -177,6 +177,7 @@ IDENTITIES = {
     "restored": {"cluster_id": None, "is_restored": True},
     "down": None,
     "A": {"cluster_id": "A"},
+    "A, stopping": {"cluster_id": "A", "is_stopping": True},
     "B": {"cluster_id": "B"},
 }
 
@@ -244,6 +245,9 @@ def test_bad_values_are_refused(values, reason):
         (("down", "A"), True, "A"),
         (("empty", "empty", "A"), True, "A"),
         (("A", "B"), True, "wait"),
+        (("empty", "A, stopping"), True, "wait"),
+        (("A", "A, stopping"), True, "A"),
+        (("B", "A, stopping"), True, "wait"),
         (("restored", "empty"), True, "wait"),
     ],
 )

@@ -1,4 +1,4 @@
-"""Synced writes and the watcher, with the rendered commands on real processes."""
+"""Synced writes, lost volumes and the watcher, with the rendered commands on real processes."""
 
 import json
 
@@ -54,6 +54,23 @@ def test_writes_are_synced_and_a_dead_pod_is_reported(layout, tmp_path):
             lambda text: pods.addresses["kafka-0"] in text,
         )
         assert SECRET not in watcher.log_text()
+
+
+def test_empty_pods_do_not_join_a_cluster_whose_last_node_is_stopping(tmp_path):
+    with LocalPods(tmp_path, render("layout=combined")) as pods:
+        *others, last = [pods.spawn(name) for name in pods.addresses]
+        for node in (*others, last):
+            node.await_ready()
+        # Unlike SIGTERM, this keeps the node in that state for as long as the test needs.
+        lost_id = json.loads(pods.get("kafka-2", "/stop-intent?seconds=600"))["cluster_id"]
+        for node in others:
+            node.kill()
+        empty = [pods.replace_with_empty_volume(node) for node in others]
+        for node in empty:
+            assert "Waiting: all running nodes are stopping" in poll(node.log_text, bool)
+        for node in (*empty, pods.replace_with_empty_volume(last)):
+            node.await_ready()
+        assert json.loads(pods.get("kafka-0", "/identity"))["cluster_id"] not in (None, lost_id)
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,8 @@
 
 An empty volume may be new or lost, and only the other pods can tell which. So a pod with an empty volume asks them:
 
-- If one has a cluster id, the pod joins that cluster, and a controller regains its vote through auto-join.
+- If one has a cluster id and is not stopping, the pod joins that cluster, and a controller regains its vote through
+  auto-join. A stopping pod may be about to lose its volume too, and then nothing would be left to join.
 - If all others respond that their volumes are empty too, the first controller creates a cluster with a random id,
   unless there is a backup. With `restore.enabled` it restores that, and then the others do.
 - Otherwise it waits. A pod that does not respond may have the cluster's data.
@@ -60,9 +61,12 @@ class Decision(NamedTuple):
 
 def decide(others: Mapping[str, Mapping[str, Any] | None], *, may_create: bool) -> Decision:
     """`others` has the identity of each other pod, or None if it did not respond."""
-    ids = sorted({each["cluster_id"] for each in others.values() if each and each["cluster_id"]})
+    running = {host: each for host, each in others.items() if each and each["cluster_id"]}
+    ids = sorted({each["cluster_id"] for each in running.values()})
     if len(ids) > 1:
         return Decision(waits_for=f"the other pods have volumes of different clusters: {', '.join(ids)}")
+    if running and all(each.get("is_stopping") for each in running.values()):
+        return Decision(waits_for=f"all running nodes are stopping ({_names(running)})")
     if ids:
         return Decision(cluster_id=ids[0])
     if silent := why_not_restore(others, is_first=True):
