@@ -27,5 +27,6 @@ it includes `.applied.key`. Its keys and passwords protect nothing else.
 `clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`), with the files
 and tags of recovery and repair (`recovery.py`), with those of `keep-history` and watched groups
 (`kept_history.py`), and with a difference between replicas (`stored_difference.py`). One more has a single node, with
-tombstones' deadlines and a segment that ends with an empty batch (`expired_tombstones.py`).
+tombstones' deadlines and a segment that ends with an empty batch (`expired_tombstones.py`). Another has
+both sides of `migrate topics`, with a finished and an unfinished copy (`migrated_copies.py`).
 """

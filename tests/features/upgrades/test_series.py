@@ -28,13 +28,14 @@ def load_history(data):
     return history
 
 
-@pytest.mark.parametrize("release", ["327f187", "ba9a032"])
-def test_it_has_the_starts_and_the_written_records(tmp_path, release):
+# The first run of 3a20248 ended within `LOAD_DELAY_S`, so it stored nothing.
+@pytest.mark.parametrize(("release", "starts"), [("327f187", 2), ("ba9a032", 2), ("3a20248", 1)])
+def test_it_has_the_starts_and_the_written_records(tmp_path, release, starts):
     unpack(Path(__file__).with_name(f"{release}.tar.xz"), tmp_path)
     history = load_history(tmp_path / "clean")
     for resolution in (MINUTES, QUARTERS):
         for topic in CODECS:
             call = ReadSeries(resolution=resolution, count=30, with_topics=True, name=topic)
             reply = run_to_completion(read_series(history, call, lambda *_: True, history.open_minute * MINUTE_MS))
-            assert len(reply.starts_ms) == 2
+            assert len(reply.starts_ms) == starts
             assert sum(each.topics.records_written for each in reply.points if each.topics) == 40
