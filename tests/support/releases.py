@@ -14,8 +14,8 @@ from tests.support.archives import unpack
 from tests.support.launcher import ROOT
 from tests.support.needs import needs_tool
 
-PREVIOUS_RELEASE = "ba9a03266d7b5ca68197532162c1baa2c73f531b"
-"""The commit of 0.8.0. The first change after a release sets this to the commit of that release."""
+PREVIOUS_RELEASE = "3a20248fc24488547860a66ac6ee3e97bd90e588"
+"""The commit of 0.9.0. The first change after a release sets this to the commit of that release."""
 
 
 def resolve_commit(name):
