@@ -10,7 +10,7 @@ from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 
-NAMES_TOPICS = 12
+LAST_VERSION_WITH_TOPIC_NAMES = 12
 """The last Produce version that identifies topics by name."""
 _FACTOR = 0x5BD1E995
 _SEED = 0x9747B28C
@@ -28,7 +28,7 @@ def write_record(client: Client, partition: TopicPartition, record: Record) -> i
         timeout_ms=client.request_timeout_ms,
         topic_data=[ProduceRequest.TopicProduceData(name=partition.topic, partition_data=[data])],
     )
-    response = client.ask(request, ProduceResponse, leader, newest=NAMES_TOPICS)
+    response = client.ask(request, ProduceResponse, leader, newest=LAST_VERSION_WITH_TOPIC_NAMES)
     (written,) = response.responses[0].partition_responses
     check(written.error_code, written.error_message, "write", topic=partition.topic)
     return written.base_offset

@@ -17,7 +17,7 @@ from client.client import Client
 from client.connection import Connection, InFlightRequest
 from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.offsets import leaders
-from client.produce import NAMES_TOPICS, partition_for_key
+from client.produce import LAST_VERSION_WITH_TOPIC_NAMES, partition_for_key
 from client.topics import partitions_to_write
 from protocol.errors import ErrorCode
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -170,7 +170,9 @@ class Producer:
             return None
         try:
             sent = connection.send(
-                self._request(client, call, list(call.waiting)), time.monotonic() + AT_ONCE_S, NAMES_TOPICS
+                self._request(client, call, list(call.waiting)),
+                time.monotonic() + AT_ONCE_S,
+                LAST_VERSION_WITH_TOPIC_NAMES,
             )
         except OSError:
             client.close()  # A broker stores nothing of an incomplete request.
@@ -276,7 +278,11 @@ class Producer:
         if self._identity is None or len(self._sequences) > SEQUENCES_MAX:
             self._identity, self._sequences = _new_identity(client, call.topic), {}
         request = self._request(client, call, partitions)
-        return client.ask(request, ProduceResponse, leader, newest=NAMES_TOPICS).responses[0].partition_responses
+        return (
+            client.ask(request, ProduceResponse, leader, newest=LAST_VERSION_WITH_TOPIC_NAMES)
+            .responses[0]
+            .partition_responses
+        )
 
     def _request(self, client: Client, call: _Call, partitions: list[int]) -> ProduceRequest:
         data = [

@@ -30,7 +30,7 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.fetched import Fetched, next_position
 from protocol.schema import UnsupportedVersionError
 
-NAMES_TOPICS: Final = 12
+LAST_VERSION_WITH_TOPIC_NAMES: Final = 12
 """The last Fetch version that identifies topics by name."""
 SILENCE_S: Final = 10.0
 """How long the reader waits for a fetch response to begin, in addition to the fetch request's maximum wait."""
@@ -351,7 +351,9 @@ class Reader:
             try:
                 link.wait_ms = max(min(2 * link.wait_ms, self._config.idle_wait_ms), self._config.max_wait_ms)
                 link.due = self._clock() + link.wait_ms / 1000 + SILENCE_S
-                link.sent = link.connection.send(self._request(positions, link.wait_ms), link.due, NAMES_TOPICS)
+                link.sent = link.connection.send(
+                    self._request(positions, link.wait_ms), link.due, LAST_VERSION_WITH_TOPIC_NAMES
+                )
                 link.asked = positions
             except OSError as error:
                 self._disconnect(broker, str(error))

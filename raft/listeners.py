@@ -181,7 +181,7 @@ class ListenerContext:
             await asyncio.wait([self.task])
 
     @property
-    def is_at_rest(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether everything has been delivered to the listener."""
         return not self._wake.is_set() and not self._has_updates
 

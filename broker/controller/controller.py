@@ -180,7 +180,7 @@ class Controller:
             self, quorum, clock, settings.node_id, timing.broker_session_timeout_s, local_incarnation
         )
         self._tasks = PeriodicTasks(self, self.sessions, timing, clock)
-        loader.add_rest_listener(self._maybe_activate)
+        loader.add_idle_listener(self._maybe_activate)
         loader.add_leader_listener(self._on_leader_change)
 
     @property
@@ -212,7 +212,7 @@ class Controller:
             self._maybe_activate()
 
     def _maybe_activate(self) -> None:
-        if self._claimed_epoch is None or self._is_active or self._is_refused or not self._loader.is_at_rest:
+        if self._claimed_epoch is None or self._is_active or self._is_refused or not self._loader.is_idle:
             return
         image = self._loader.image
         problems = activation_problems(image, self._bootstrap)

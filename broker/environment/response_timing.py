@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 from broker.environment.counters import RequestStats
 
-FOLLOWED: Final = 64
+TIMING_SAMPLE_INTERVAL: Final = 64
 """The sampling interval for the send time of responses: with 64, every 64th response is timed."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8

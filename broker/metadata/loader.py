@@ -94,7 +94,7 @@ class MetadataLoader:
         self._queue: deque[Iterator[Step]] = deque()
         self._publishers: list[Publisher] = []
         self._new_publishers: list[Publisher] = []
-        self._rest_listeners: list[Callable[[], None]] = []
+        self._idle_listeners: list[Callable[[], None]] = []
         self._leader_listeners: list[Callable[[int | None, int], None]] = []
         self._is_working = False
         self._is_closed = False
@@ -149,7 +149,7 @@ class MetadataLoader:
         return -1 if self._is_catching_up else self._image.offset
 
     @property
-    def is_at_rest(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether the loader is idle: it has replayed all batches that it has received. Their changes are also
         published, unless a metadata transaction is still open."""
         return not self._is_working
@@ -169,9 +169,9 @@ class MetadataLoader:
         self._new_publishers += publishers
         asyncio.get_running_loop().call_soon(self._work)
 
-    def add_rest_listener(self, listener: Callable[[], None]) -> None:
+    def add_idle_listener(self, listener: Callable[[], None]) -> None:
         """Registers a listener that is called whenever the loader becomes idle."""
-        self._rest_listeners.append(listener)
+        self._idle_listeners.append(listener)
 
     def add_leader_listener(self, listener: Callable[[int | None, int], None]) -> None:
         """Registers a listener that is called with the leader id and epoch when the quorum leader changes.
@@ -217,7 +217,7 @@ class MetadataLoader:
         except Exception as error:
             self._fail(error)
         else:
-            self._rest()
+            self._become_idle()
 
     async def _continue_in_slices(self, step: Step, steps: Iterator[Step]) -> None:
         """Finishes replaying and publishing the queued metadata, in short time slices. Other tasks run between the
@@ -230,11 +230,11 @@ class MetadataLoader:
             self._fail(error)
         else:
             self._task = None
-            self._rest()
+            self._become_idle()
 
-    def _rest(self) -> None:
+    def _become_idle(self) -> None:
         self._is_working = False
-        for listener in self._rest_listeners:
+        for listener in self._idle_listeners:
             listener()
 
     def _fail(self, error: Exception) -> None:

@@ -122,7 +122,7 @@ class Node:
         self,
         config: NodeConfig,
         environment: Environment,
-        new_page: Callable[[Node], StatusServer] | None = None,
+        new_status_server: Callable[[Node], StatusServer] | None = None,
         security: NodeSecurity | None = None,
         *,
         gateway: Gateway | None,
@@ -152,7 +152,7 @@ class Node:
         self.election_counts = ElectionCounts(config.node_id)
         self._out_of_sync = OutOfSyncReplicas(config.node_id)
         self.loop_monitor = LoopMonitor(environment.clock, thread_cpu_s)
-        self.page = None if new_page is None else new_page(self)
+        self.status_server = None if new_status_server is None else new_status_server(self)
         self.cluster_file = ClusterFileState(environment.clock)
         self.pending_startup: str | None = None
         """The reason why the node, although started, does not report itself as ready yet. None if there is no such
@@ -162,7 +162,7 @@ class Node:
 
     # ---- up
 
-    def keep_beside(self, work: Coroutine[Any, Any, None]) -> None:
+    def start_background_task(self, work: Coroutine[Any, Any, None]) -> None:
         """Runs `work` as a background task until the node shuts down.
 
         If the task raises an exception, the node fails.
@@ -223,9 +223,9 @@ class Node:
         self.listeners.bind()
         self.loop_monitor.start()
         self._down.callback(self.loop_monitor.stop)
-        if self.page is not None:
-            self._down.callback(self.page.close)
-            await self.page.start()
+        if self.status_server is not None:
+            self._down.callback(self.status_server.close)
+            await self.status_server.start()
         incarnation = self._environment.random.uuid()
         self.quorum = QuorumMember(
             self._config,
@@ -313,7 +313,7 @@ class Node:
         ):
             from broker.node.new_cluster import allow_new_cluster_without_backup  # only needed with a backup
 
-            self.keep_beside(allow_new_cluster_without_backup(url, self._config, quorum, self._environment))
+            self.start_background_task(allow_new_cluster_without_backup(url, self._config, quorum, self._environment))
 
     async def _serve_controller(self) -> None:
         requests = self.quorum.requests
@@ -472,7 +472,7 @@ class Node:
     async def _until_loaded(self, condition: Callable[[], bool]) -> None:
         """Waits until `condition` is true, checking it whenever the metadata loader becomes idle."""
         fulfilled = asyncio.Event()
-        self.quorum.loader.add_rest_listener(lambda: fulfilled.set() if condition() else None)
+        self.quorum.loader.add_idle_listener(lambda: fulfilled.set() if condition() else None)
         if not condition():
             await fulfilled.wait()
 

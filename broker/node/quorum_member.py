@@ -267,7 +267,7 @@ class QuorumMember:
                 self.channel,
                 config.controller_quorum_retry_backoff_ms / 1000,
             )
-            self.loader.add_rest_listener(self._register_controller)
+            self.loader.add_idle_listener(self._register_controller)
 
     def _on_raft_fault(self, fault: BaseException) -> None:
         if isinstance(fault, OutdatedVoterError):

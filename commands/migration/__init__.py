@@ -20,6 +20,6 @@ With I/O:
     copier.py       copies partitions up to their present end
     checker.py      runs comparisons
     groups.py       reads the source's groups, and commits their offsets at the destination
-    migration.py    the state of a run; its steps are in checking.py, copying.py and finishing.py
+    migration.py    the state of a run; its steps are in check_step.py, copy_step.py and finish_step.py
     command.py      the output; arguments.py has the options
 """

@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 from typing import Final
 
-from commands.clusters.arguments import add_common
-from commands.clusters.main import run_parsed
+from commands.client.arguments import add_common
+from commands.client.main import run_parsed
 from commands.terminal.stdio import prepare
 
 _HELP: Final = """\

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from commands.migration.activity import Bounds
-from commands.migration.cluster import ROUND_BYTES, Cluster, Patience, reporting_damage
+from commands.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
 from commands.migration.comparison import Comparison, Difference, Side, read_records
 from protocol.constants import LATEST, READ_COMMITTED
 from protocol.ids import TopicPartition
@@ -76,7 +76,7 @@ class Checker:
         postponed = []
         # Most of a large fetch would be wasted on a short range, so the size begins small.
         size = TAIL_BYTES
-        patience = Patience(self._clusters[Side.SOURCE].client)
+        timeout = ProgressTimeout(self._clusters[Side.SOURCE].client)
         while positions := {key: each.position for key, each in running.items() if not each.is_done}:
             fetched = self._fetch(Side.SOURCE, positions, size, running)
             self._compare({each.partition: each for each in fetched}, size, running)
@@ -84,9 +84,9 @@ class Checker:
             advanced = sum(running[key].position - position for key, position in positions.items())
             on_progress(advanced)
             if advanced or any(running[key].is_done for key in positions):
-                patience.reset()
+                timeout.reset()
             else:
-                patience.wait(f"offsets of {next(iter(positions))} are out of range")
+                timeout.wait(f"offsets of {next(iter(positions))} are out of range")
             while sum(each.keys_count for each in running.values()) > KEYS_MAX:
                 postponed.append(max(running.values(), key=lambda each: each.keys_count).split())
         for side in Side:

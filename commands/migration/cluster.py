@@ -12,7 +12,7 @@ from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
 from client.offsets import leaders, list_offsets
-from client.reader import NAMES_TOPICS
+from client.reader import LAST_VERSION_WITH_TOPIC_NAMES
 from commands.migration.activity import Bounds
 from commands.migration.settings import TopicConfig
 from common.backoff import Backoff
@@ -37,7 +37,7 @@ class SourceError(ClientError):
     """A failure at the source, to which the usual advice about this cluster does not apply."""
 
 
-class Patience:
+class ProgressTimeout:
     """Pauses between attempts, and gives up once nothing has succeeded for a while."""
 
     def __init__(self, client: Client) -> None:
@@ -100,7 +100,7 @@ class Cluster:
     def list_offsets(self, wanted: Mapping[TopicPartition, int], isolation: int = 0) -> dict[TopicPartition, int]:
         """Looks up a time or a special timestamp in each partition, and waits for partitions without a leader."""
         found: dict[TopicPartition, int] = {}
-        patience = Patience(self.client)
+        timeout = ProgressTimeout(self.client)
         with self.naming_errors():
             while missing := {key: place for key, place in wanted.items() if key not in found}:
                 try:
@@ -111,7 +111,7 @@ class Cluster:
                     listed = {}  # A new leader may not know the partition yet.
                 found |= {key: each.offset for key, each in listed.items()}
                 if len(listed) < len(missing):
-                    patience.wait(f"{some_of(sorted(missing.keys() - listed.keys()))} has no leader, or was deleted")
+                    timeout.wait(f"{some_of(sorted(missing.keys() - listed.keys()))} has no leader, or was deleted")
         return found
 
     def read_bounds(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, Bounds]:
@@ -125,7 +125,9 @@ class Cluster:
         """Returns the topics that the login may not read. Any broker checks that before it looks at the partition."""
         request = _build_fetch({TopicPartition(name, 0): 1 << 62 for name in topics}, 1, 1, 0)
         with self.naming_errors():
-            response = self.client.retry(lambda: self.client.ask(request, FetchResponse, newest=NAMES_TOPICS))
+            response = self.client.retry(
+                lambda: self.client.ask(request, FetchResponse, newest=LAST_VERSION_WITH_TOPIC_NAMES)
+            )
         denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         return {topic.topic for topic in response.responses if any(p.error_code == denied for p in topic.partitions)}
 
@@ -149,7 +151,7 @@ class Cluster:
         A result either has a whole batch, or the error OFFSET_OUT_OF_RANGE. An empty response never counts as the end
         of a log, because quotas and tiered storage cause those too.
         """
-        patience = Patience(self.client)
+        timeout = ProgressTimeout(self.client)
         size = partition_bytes or max(ROUND_BYTES // len(positions), PARTITION_BYTES_MIN)
         with self.naming_errors():
             while True:
@@ -177,10 +179,10 @@ class Cluster:
                     self._rounds += 1
                     self._last_served |= {each.partition: self._rounds for each in found}
                     return found
-                patience.wait(problem)
+                timeout.wait(problem)
 
     def _ask(self, requests: Mapping[int, FetchRequest], leader: int) -> FetchResponse:
-        response = self.client.ask(requests[leader], FetchResponse, leader, newest=NAMES_TOPICS)
+        response = self.client.ask(requests[leader], FetchResponse, leader, newest=LAST_VERSION_WITH_TOPIC_NAMES)
         if response.error_code:
             raise UnreachableError(f"broker {leader}: {RefusedError(response.error_code)}")
         return response

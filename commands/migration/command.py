@@ -11,14 +11,14 @@ from typing import Final
 
 from client.errors import ClientError
 from client.settings import Settings
-from commands.clusters.arguments import CONTACT_TIMEOUT_S, client_of, output_format, usage_error
+from commands.client.arguments import CONTACT_TIMEOUT_S, client_of, output_format, usage_error
 from commands.connecting.connection import open_client
 from commands.connecting.target import with_default_port
-from commands.migration.checking import check, count_uncopied, review
+from commands.migration.check_step import check, count_uncopied, review
 from commands.migration.cluster import Cluster
-from commands.migration.copying import copy_topics
+from commands.migration.copy_step import copy_topics
 from commands.migration.destination import Destination
-from commands.migration.finishing import finish, read_source_groups, warn_of_retention
+from commands.migration.finish_step import finish, read_source_groups, warn_of_retention
 from commands.migration.inventory import take_inventory
 from commands.migration.migration import Migration
 from commands.migration.plan import Action, TopicPlan, select_topics

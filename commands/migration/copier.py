@@ -15,7 +15,7 @@ from client.batching import run_in_parallel
 from commands.migration.activity import Bounds
 from commands.migration.batches import Chunk, ends_with_skip, rewrite, skip_to
 from commands.migration.checker import Checker, compare_tail
-from commands.migration.cluster import ROUND_BYTES, Cluster, Patience, reporting_damage
+from commands.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
 from commands.migration.comparison import Side
 from commands.migration.destination import Destination, describe_failure
 from commands.migration.plan import advise_starting_over
@@ -57,7 +57,7 @@ class Copier:
     def run(self, targets: Mapping[TopicPartition, int], on_progress: Callable[[int], None]) -> None:
         """Calls `on_progress` after each round, with the number of offsets that remain."""
         self._partitions = {key: _Progress(target) for key, target in targets.items()}
-        patience = Patience(self._destination.client)
+        timeout = ProgressTimeout(self._destination.client)
         while self._partitions:
             self._failure = ""
             has_advanced = self._resume([key for key, each in self._partitions.items() if each.position is None])
@@ -68,9 +68,9 @@ class Copier:
                 has_advanced |= self._copy_round(positions)
             self._drop_ended()
             if has_advanced:
-                patience.reset()
+                timeout.reset()
             elif self._partitions:
-                patience.wait(self._failure or f"the source keeps changing {next(iter(self._partitions))}")
+                timeout.wait(self._failure or f"the source keeps changing {next(iter(self._partitions))}")
 
     def _drop_ended(self) -> None:
         self._partitions = {

@@ -12,7 +12,7 @@ from client.client import ANYONE, Client
 from client.configs import TOPIC, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
 from client.topics import NewTopic, Topic, add_partitions, all_topics, create_topics, delete_topic_with_id
-from commands.migration.cluster import Cluster, Patience
+from commands.migration.cluster import Cluster, ProgressTimeout
 from common.listing import some_of
 from config.migration import SOURCE_KEY
 from protocol.errors import ErrorCode
@@ -73,7 +73,7 @@ class Destination(Cluster):
         """Removes the setting of unfinished copies, and waits until every running broker knows."""
         client = self.client
         client.map_by_key(lambda name: alter_configs(client, Resource(TOPIC, name), {}, [SOURCE_KEY]), names)
-        resources, patience = [Resource(TOPIC, name) for name in names], Patience(client)
+        resources, timeout = [Resource(TOPIC, name) for name in names], ProgressTimeout(client)
 
         def is_behind(broker: int) -> bool:
             with client.timeout(5):
@@ -82,7 +82,7 @@ class Destination(Cluster):
         while behind := [
             broker for broker, is_it in client.map_successes(is_behind, client.view().nodes).items() if is_it
         ]:
-            patience.wait(f"the topics are still read-only at broker {some_of(behind)}")
+            timeout.wait(f"the topics are still read-only at broker {some_of(behind)}")
 
     def append(self, appends: Mapping[TopicPartition, CopyAppend]) -> dict[TopicPartition, CopyResult]:
         """Makes one attempt at each partition's leader. The errors in the results may pass; others are raised."""
@@ -104,14 +104,14 @@ class Destination(Cluster):
     def read_ends(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, CopyResult]:
         """Returns the offsets of unfinished copies, once everything in their logs is committed."""
         found: dict[TopicPartition, CopyResult] = {}
-        patience = Patience(self.client)
+        timeout = ProgressTimeout(self.client)
         while missing := [each for each in partitions if each not in found]:
             results = self.append({each: CopyAppend(self.topic_ids[each.topic], each.partition) for each in missing})
             found |= {key: each for key, each in results.items() if not each.error_code}
             if failed := [key for key in missing if key not in found]:
                 if len(failed) < len(missing):
-                    patience.reset()
-                patience.wait(describe_failure(failed[0], results[failed[0]]))
+                    timeout.reset()
+                timeout.wait(describe_failure(failed[0], results[failed[0]]))
         return found
 
     def _append_at(

@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from commands.clusters import COMMANDS
-from commands.clusters.arguments import add_common, add_template
-from commands.clusters.main import build_parser
+from commands.client import COMMANDS
+from commands.client.arguments import add_common, add_template
+from commands.client.main import build_parser
 from commands.command_groups import grouped
 from commands.examples import examples
 from commands.main import build_main_parser

@@ -130,7 +130,7 @@ class FaultyCluster:
             replaced[f"{module}.describe_log_dirs"] = self._log_dirs
             replaced[f"{module}.reassignments"] = lambda _: {}
         for module in ("can_stop", "decommission", "rebalance"):
-            replaced[f"commands.clusters.operations.{module}.client_of"] = lambda _: client
+            replaced[f"commands.client.operations.{module}.client_of"] = lambda _: client
         with ExitStack() as stack:
             for name, function in replaced.items():
                 stack.enter_context(mock.patch(name, function))

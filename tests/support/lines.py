@@ -11,8 +11,8 @@ from contextlib import redirect_stderr, redirect_stdout
 from typing import Any, Final, NamedTuple
 from unittest import mock
 
-from commands.clusters import COMMANDS
-from commands.clusters.main import main
+from commands.client import COMMANDS
+from commands.client.main import main
 from common.exits import FAILED, OK
 from tests.support.kafka_commands import Done
 

@@ -111,7 +111,7 @@ async def run_command(cluster, *words):
     """The command opens no real socket."""
     bootstrap = ",".join(f"{each.host}:{PORT}" for each in cluster.machines)
     output, errors = io.StringIO(), io.StringIO()
-    with patch("commands.clusters.main.prepare"), redirect_stdout(output), redirect_stderr(errors):
+    with patch("commands.client.main.prepare"), redirect_stdout(output), redirect_stderr(errors):
         code = await run_blocking(cluster, lambda: main([*map(str, words), "--json", "-b", bootstrap]))
     return CommandResult(code, [json.loads(each) for each in output.getvalue().splitlines()], errors.getvalue())
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.clusters import COMMANDS
+from commands.client import COMMANDS
 from commands.kafka.names import TOOL_NAMES as KAFKAS
 from tests.support.manual import PAGES
 

@@ -343,7 +343,7 @@ class GroupShard:
         self, group_ids: Iterable[str], api_version: int
     ) -> CoordinatorResult[list[DescribeGroupsResponse.DescribedGroup]]:
         described = [self._describe(group_id, api_version) for group_id in group_ids]
-        return CoordinatorResult(described, saw=tuple(group.group_id for group in described))
+        return CoordinatorResult(described, waits_for_commit_of=tuple(group.group_id for group in described))
 
     def _describe(self, group_id: str, api_version: int) -> DescribeGroupsResponse.DescribedGroup:
         group = self.groups.get(group_id)
@@ -377,4 +377,4 @@ class GroupShard:
                 logger.info("group %s is deleted, with %d offsets", group_id, len(tombstones))
             results.append(DeleteGroupsResponse.DeletableGroupResult(group_id=group_id, error_code=error))
         # The tombstones may exceed the largest batch. A group's own come last, so a retry completes a partial deletion.
-        return CoordinatorResult(results, records, saw=tuple(group_ids), is_atomic=False)
+        return CoordinatorResult(results, records, waits_for_commit_of=tuple(group_ids), is_atomic=False)

@@ -217,7 +217,7 @@ class NewPartitionCommits:
             if self._due:
                 self._timers.schedule(TIMER_KEY, 0 if records and not error else RETRY_MS, self._write)
 
-        return CoordinatorResult(None, records, saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(None, records, waits_for_commit_of=(), is_atomic=False, on_done=on_done)
 
     # ---- reading
 

@@ -111,17 +111,18 @@ class CommitTracker:
         if offset >= self.high_watermark:
             self._last_offsets[entity] = offset
 
-    def last_offset_of(self, saw: tuple[str, ...] | None) -> int:
+    def last_offset_of(self, waits_for_commit_of: tuple[str, ...] | None) -> int:
         """Returns the log offset that the high watermark must pass before a reply is sent, or -1 if the reply need not
         wait.
 
-        `saw` has the group ids or transactional ids whose state the reply reveals. None means every id in the shard.
+        `waits_for_commit_of` has the group ids or transactional ids whose state the reply reveals. None means every id
+        in the shard.
         """
-        if saw is None:
+        if waits_for_commit_of is None:
             return self.next_offset - 1
-        if not saw:
+        if not waits_for_commit_of:
             return -1
-        last = max(self._last_offsets.get(entity, -1) for entity in saw)
+        last = max(self._last_offsets.get(entity, -1) for entity in waits_for_commit_of)
         if last < 0 and self._loaded_end_offset > self.high_watermark:
             return self._loaded_end_offset - 1
         return last

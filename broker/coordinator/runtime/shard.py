@@ -53,16 +53,16 @@ class EncodedRecords(msgspec.Struct):
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """The result of an operation on a shard: a reply, and the records to append.
 
-    A reply must not show uncommitted state. So `saw` names the groups or transactional ids whose state the reply shows.
-    The reply waits until the records of those groups or ids are committed. `saw=None` names every group or id of the
-    shard, and `saw=()` names none.
+    A reply must not show uncommitted state. So `waits_for_commit_of` names the groups or transactional ids whose state
+    the reply shows. The reply waits until the records of those groups or ids are committed. `waits_for_commit_of=None`
+    names every group or id of the shard, and `waits_for_commit_of=()` names none.
 
     With `is_atomic`, `records` go into one batch. Otherwise they may be split into several batches.
     """
 
     reply: T
     records: Sequence[CoordinatorRecord] = ()
-    saw: tuple[str, ...] | None = None
+    waits_for_commit_of: tuple[str, ...] | None = None
     is_atomic: bool = True
     on_done: OnDone | None = None
     encoded: EncodedRecords | None = None
@@ -101,7 +101,7 @@ class TransactionMarker(msgspec.Struct, frozen=True):
 TimedOperation: TypeAlias = Callable[[int], CoordinatorResult[None]]
 """A shard operation that runs when a timer fires. Its argument is now_ms."""
 
-NOTHING: CoordinatorResult[None] = CoordinatorResult(None, saw=())
+NOTHING: CoordinatorResult[None] = CoordinatorResult(None, waits_for_commit_of=())
 
 
 class ShardTimers(Protocol):

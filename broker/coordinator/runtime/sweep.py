@@ -65,7 +65,9 @@ class Sweep(Generic[T]):
             else:
                 self._timers.schedule(self._key, 0, self.run_slice)
 
-        return CoordinatorResult(None, list(chain.from_iterable(removals)), saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(
+            None, list(chain.from_iterable(removals)), waits_for_commit_of=(), is_atomic=False, on_done=on_done
+        )
 
     def _scan(self) -> bool:
         """Scans the next entries for obsolete ones. Returns whether the scan has reached the end."""

@@ -232,7 +232,7 @@ class ShareShard:
                 result, record = self._summary(key), None
         except ApiError as error:
             result, record = refusal(error.code, error.message), None
-        return CoordinatorResult(result, () if record is None else (record,), saw=(key.group_id,))
+        return CoordinatorResult(result, () if record is None else (record,), waits_for_commit_of=(key.group_id,))
 
     def _initialize(self, key: SharePartitionKey, call: Initialize, now_ms: int) -> CoordinatorRecord | None:
         _check_number(call.state_epoch, "state epoch")

@@ -166,7 +166,7 @@ def _is_commit_without_evidence(transaction: Transaction) -> bool:
 
 
 def is_retired(transaction: Transaction) -> bool:
-    return transaction.epoch == EPOCH_MAX and transaction.state.is_at_rest
+    return transaction.epoch == EPOCH_MAX and transaction.state.is_idle
 
 
 def retire(transaction: Transaction) -> Transaction:
@@ -174,7 +174,7 @@ def retire(transaction: Transaction) -> Transaction:
     fences the producer id for good.
     """
     state = transaction.state
-    if not state.is_at_rest:
+    if not state.is_idle:
         state = TransactionState.COMPLETE_COMMIT if transaction.is_commit else TransactionState.COMPLETE_ABORT
     return msgspec.structs.replace(
         transaction,

@@ -53,7 +53,7 @@ class TransactionState(IntEnum):
         # These are attributes, because every transaction reads them some twenty times.
         self.is_prepared = self.name.startswith("PREPARE")
         """Whether the transaction's markers are being written, after the decision to commit or abort."""
-        self.is_at_rest = self.name == "EMPTY" or self.name.startswith("COMPLETE")
+        self.is_idle = self.name == "EMPTY" or self.name.startswith("COMPLETE")
         """Whether no transaction is in progress in this state."""
 
     @property
@@ -120,7 +120,7 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def has_expired(self, now_ms: int, expiration_ms: int) -> bool:
-        return self.state.is_at_rest and self.last_update_ms <= now_ms - expiration_ms
+        return self.state.is_idle and self.last_update_ms <= now_ms - expiration_ms
 
 
 def is_exhausted(epoch: int) -> bool:
@@ -149,7 +149,7 @@ def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeou
 
     `epoch` is normally the next epoch. It is the current epoch if the producer retries after a lost response.
     """
-    assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
+    assert transaction.state.is_idle and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
     return _next_state(
         transaction,
         now_ms,
@@ -167,7 +167,7 @@ def with_new_producer_id(
 ) -> Transaction:
     """Returns the state after an InitProducerId that replaces the producer id. An id is replaced when it has run out of
     epochs."""
-    assert transaction.state.is_at_rest and producer_id != transaction.producer_id
+    assert transaction.state.is_idle and producer_id != transaction.producer_id
     return _next_state(
         transaction,
         now_ms,
@@ -190,7 +190,7 @@ def with_partitions(
         now_ms,
         state=TransactionState.ONGOING,
         partitions=transaction.partitions | partitions,
-        start_ms=now_ms if transaction.state.is_at_rest else transaction.start_ms,
+        start_ms=now_ms if transaction.state.is_idle else transaction.start_ms,
         client_version=client_version,
     )
 

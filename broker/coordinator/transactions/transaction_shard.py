@@ -242,7 +242,9 @@ class TransactionShard:
                     self._on_decided(transactional_id, error)
             self._schedule_recovery(RETRY_MS if error else 0 if changed else RECOVERY_RETRY_MS)
 
-        return CoordinatorResult(None, [*map(self._record, changed)], saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(
+            None, [*map(self._record, changed)], waits_for_commit_of=(), is_atomic=False, on_done=on_done
+        )
 
     def _is_busy(self, transactional_id: str) -> bool:
         """Whether requests for this transactional id must wait.
@@ -260,7 +262,7 @@ class TransactionShard:
         self, transactional_id: str, timeout_ms: int, expected: ProducerIdAndEpoch | None, now_ms: int
     ) -> CoordinatorResult[ProducerReply]:
         if self._is_busy(transactional_id):
-            return CoordinatorResult(ProducerReply(_BUSY), saw=())
+            return CoordinatorResult(ProducerReply(_BUSY), waits_for_commit_of=())
         decision = init_producer_id(
             transactional_id,
             self.transactions.get(transactional_id),
@@ -292,7 +294,7 @@ class TransactionShard:
         it calls this method.
         """
         if self.recovery.is_pending(transactional_id):
-            return CoordinatorResult(_BUSY, saw=())
+            return CoordinatorResult(_BUSY, waits_for_commit_of=())
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
         if isinstance(decision, ErrorCode):
             return _reply_from_memory(transactional_id, decision, (decision,))
@@ -305,7 +307,7 @@ class TransactionShard:
         self, transactional_id: str, producer: ProducerIdAndEpoch, partitions: frozenset[TopicPartition]
     ) -> CoordinatorResult[dict[TopicPartition, ErrorCode]]:
         if self._is_busy(transactional_id):
-            return CoordinatorResult(dict.fromkeys(partitions, _BUSY), saw=())
+            return CoordinatorResult(dict.fromkeys(partitions, _BUSY), waits_for_commit_of=())
         verified = verify_partitions(self.transactions.get(transactional_id), producer, partitions)
         errors = dict.fromkeys(partitions, verified) if isinstance(verified, ErrorCode) else verified
         return _reply_from_memory(transactional_id, errors, errors.values())
@@ -327,13 +329,13 @@ class TransactionShard:
         """
         transaction = self.transactions.get(transactional_id)
         if self._is_busy(transactional_id):
-            return CoordinatorResult(ProducerReply(_BUSY), saw=())
+            return CoordinatorResult(ProducerReply(_BUSY), waits_for_commit_of=())
         decision = end_transaction(transaction, producer, is_commit, client_version, self._take_producer_id, now_ms)
         if decision == ErrorCode.NONE:
             assert transaction is not None
             reply = ProducerReply(ErrorCode.NONE, transaction.producer_id, transaction.epoch)
             # A replaced coordinator could take the end of a later transaction for a retry.
-            return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=True)
+            return CoordinatorResult(reply, waits_for_commit_of=(transactional_id,), checks_leadership=True)
         if isinstance(decision, ErrorCode):
             return _reply_from_memory(transactional_id, ProducerReply(decision), (decision,))
         if is_commit:
@@ -341,9 +343,9 @@ class TransactionShard:
             own_epoch = transaction.epoch if client_version >= EPOCH_BUMP_VERSION else None
             needs_starts = own_epoch is None and self._settings.is_leader_check_enabled
             if checked is None and (needs_starts or self._partitions.needs_sync(transaction.partitions)):
-                return CoordinatorResult(transaction, saw=())
+                return CoordinatorResult(transaction, waits_for_commit_of=())
             if checked is not None and checked.transaction is not transaction:
-                return CoordinatorResult(ProducerReply(_BUSY), saw=())
+                return CoordinatorResult(ProducerReply(_BUSY), waits_for_commit_of=())
             starts = tuple(checked.starts) if checked is not None and own_epoch is None else ()
             has_evidence = (own_epoch is not None or checked is not None) and self._partitions.can_recover
             commit = Commit(transaction.producer_id, own_epoch, starts) if has_evidence else None
@@ -365,7 +367,7 @@ class TransactionShard:
                 DescribeTransactionsResponse.TopicData(topic=topic, partitions=partitions)
                 for topic, partitions in by_topic(transaction.partitions).items()
             ]
-        return CoordinatorResult(described, saw=(transactional_id,))
+        return CoordinatorResult(described, waits_for_commit_of=(transactional_id,))
 
     def list_transactions(
         self, ids: Iterable[str], wanted: ListFilter, now_ms: int
@@ -418,7 +420,9 @@ class TransactionShard:
     def _complete_when_committed(self, transactional_id: str, delay_ms: int) -> None:
         def check(now_ms: int) -> CoordinatorResult[None]:
             return CoordinatorResult(
-                None, saw=(transactional_id,), on_done=lambda error, _: self._on_decided(transactional_id, error)
+                None,
+                waits_for_commit_of=(transactional_id,),
+                on_done=lambda error, _: self._on_decided(transactional_id, error),
             )
 
         self._timers.schedule(("decided", transactional_id), delay_ms, check)
@@ -512,7 +516,7 @@ class TransactionShard:
                 else:
                     self._on_completed(pending)
 
-        return CoordinatorResult(None, records, saw=(), is_atomic=len(records) < 2, on_done=on_done)
+        return CoordinatorResult(None, records, waits_for_commit_of=(), is_atomic=len(records) < 2, on_done=on_done)
 
     # ---- timeouts and expiry
 
@@ -555,7 +559,9 @@ class TransactionShard:
             for transactional_id in ids:
                 self._on_decided(transactional_id, error)
 
-        return CoordinatorResult(None, [*map(self._record, aborts)], saw=(), is_atomic=False, on_done=on_done)
+        return CoordinatorResult(
+            None, [*map(self._record, aborts)], waits_for_commit_of=(), is_atomic=False, on_done=on_done
+        )
 
     def _schedule_expiry(self) -> None:
         self._timers.schedule(EXPIRY_KEY, self._settings.expiry_interval_ms, self._expire)
@@ -591,7 +597,9 @@ def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCo
     This broker does not know the transaction. Without the confirmation, it would reply with a fatal error, as Kafka
     does.
     """
-    return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
+    return CoordinatorResult(
+        reply, waits_for_commit_of=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors)
+    )
 
 
 def _completion_key(pending: PendingMarkers) -> TimerKey:

@@ -23,7 +23,7 @@ follower's last batch from before it rejoined. docs/internals/repair.md lists wh
 
 When replicas differ, the operator chooses whose records to keep. Until then, both versions must survive. So any code
 that could destroy a version first asks `ReplicaManager.find_difference`. The only exceptions are truncation and the
-topic's own retention. `commands/clusters/operations/replica_copies.py` carries out the choice, and
+topic's own retention. `commands/client/operations/replica_copies.py` carries out the choice, and
 `broker/backup/choices.py` applies it to the backup.
 
 Apache Kafka has no counterpart.

@@ -407,7 +407,7 @@ class ReplicaFetcher:
         slicer = TimeSlicer(self._clock)
         for state, data in partitions:
             now_s = self._clock.monotonic()
-            action = self.machine.judge(state, data, now_s)
+            action = self.machine.choose_action(state, data, now_s)
             if action is FetchAction.APPEND:
                 await self._append(state, data)
             elif action is FetchAction.COMPARE:

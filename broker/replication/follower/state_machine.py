@@ -401,7 +401,7 @@ class FetchState:
 class FetchAction(Enum):
     APPEND = "append the records, and say `appended`"
     COMPARE = "compare the records with the unconfirmed tail, and say `compared`"
-    LEFT = "already handled, or no longer relevant to this partition"
+    NOTHING = "already handled, or no longer relevant to this partition"
 
 
 class FetcherStateMachine:
@@ -690,8 +690,8 @@ class FetcherStateMachine:
     def in_sync(self, key: FetchKey, data: FetchResponse.PartitionData) -> FetchState | None:
         """Returns the partition's state if the fast path can append `data`, the partition's part of a fetch response.
 
-        Returns None if the partition has an error, has diverged from the leader, or lags. The general path (`judge`)
-        must then handle the data.
+        Returns None if the partition has an error, has diverged from the leader, or lags. The general path
+        (`choose_action`) must then handle the data.
         """
         state = self._states.get(key)
         if (
@@ -751,8 +751,8 @@ class FetcherStateMachine:
         self, response: FetchResponse
     ) -> tuple[ErrorCode, list[tuple[FetchState, FetchResponse.PartitionData]]]:
         """Applies a fetch response to the fetch session. Returns the response's top-level error code, and a (fetch
-        state, response data) pair for each partition. The caller passes each pair to `judge`, which decides what to do
-        with the data.
+        state, response data) pair for each partition. The caller passes each pair to `choose_action`, which decides
+        what to do with the data.
         """
         code = self.session.finish(response)
         if code != ErrorCode.NONE:
@@ -765,7 +765,7 @@ class FetcherStateMachine:
                     found.append((state, data))
         return code, found
 
-    def judge(self, state: FetchState, data: FetchResponse.PartitionData, now_s: float) -> FetchAction:
+    def choose_action(self, state: FetchState, data: FetchResponse.PartitionData, now_s: float) -> FetchAction:
         asked = self.session.asked.get(state.key)
         if (
             not self.is_current(state)
@@ -773,7 +773,7 @@ class FetcherStateMachine:
             or state.phase is not FetchPhase.FETCHING
             or (asked.offset, asked.leader_epoch) != (state.offset, state.leader_epoch)
         ):
-            return FetchAction.LEFT
+            return FetchAction.NOTHING
         match data.error_code:
             case ErrorCode.NONE if data.diverging_epoch.epoch < 0:
                 if state.unconfirmed is None:
@@ -796,7 +796,7 @@ class FetcherStateMachine:
             case _:
                 self.pause(state, now_s)
         self._touch(state)
-        return FetchAction.LEFT
+        return FetchAction.NOTHING
 
     def appended(self, state: FetchState, high_watermark: int, now_s: float, *, is_cut_short: bool = False) -> None:
         """Updates a partition's fetch state after the caller has appended the fetched records, if any, to the log.

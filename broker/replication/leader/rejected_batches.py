@@ -148,10 +148,10 @@ class RejectedBatches:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
         """The recent rejections by producer and partition, least recently updated first. While this dict is empty, no
-        append can overtake a rejected batch, so `check_first` can be skipped.
+        append can overtake a rejected batch, so `check_no_earlier_rejection` can be skipped.
         """
 
-    def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
+    def check_no_earlier_rejection(self, replica: LeaderReplica, batch: RecordBatch) -> None:
         """Raises ApiError if this batch would overtake an earlier, rejected batch of its producer.
 
         The log itself checks the order for producers that it knows, but accepts any sequence number from a new

@@ -10,7 +10,7 @@ from client.client import Client
 from client.errors import RefusedError, UnreachableError, check
 from client.offsets import leaders, offsets_at
 from client.range_reader import RangeReader, damage_error
-from client.reader import NAMES_TOPICS, FetchConfig, waiting_text
+from client.reader import LAST_VERSION_WITH_TOPIC_NAMES, FetchConfig, waiting_text
 from protocol.constants import EARLIEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
@@ -74,7 +74,7 @@ class SingleFetcher:
             max_bytes=self._max_bytes,
             isolation_level=int(self.is_committed),
         )
-        response = self._client.ask(request, FetchResponse, leader, newest=NAMES_TOPICS)
+        response = self._client.ask(request, FetchResponse, leader, newest=LAST_VERSION_WITH_TOPIC_NAMES)
         check(response.error_code, operation="read", topic=self._topic)
         return response.responses[0].partitions[0]
 

@@ -75,11 +75,11 @@ GUARDS = [
         ],
     ),
     (
-        ["broker/repair/test_chosen_side.py", "commands/clusters/test_keep_replica.py"],
+        ["broker/repair/test_chosen_side.py", "commands/client/test_keep_replica.py"],
         [
             *_of("broker.tiering.copying", "SegmentCopier._awaits_choice"),
             *_of("broker.tiering.deletion", "SegmentDeleter._expire_held"),
-            *_of("commands.clusters.operations.keep_replica", "_Planner._must_discard"),
+            *_of("commands.client.operations.keep_replica", "_Planner._must_discard"),
         ],
     ),
     (

@@ -140,7 +140,7 @@ def _commits_without_majority() -> AbstractContextManager[Any]:
 
 
 def _gaps_at_the_start() -> AbstractContextManager[Any]:
-    return patch.object(RejectedBatches, "check_first", lambda refused, replica, batch: None)
+    return patch.object(RejectedBatches, "check_no_earlier_rejection", lambda refused, replica, batch: None)
 
 
 def _flush_does_nothing() -> AbstractContextManager[Any]:

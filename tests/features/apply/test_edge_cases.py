@@ -16,11 +16,11 @@ from client.configs import BROKER, Resource, alter_configs
 from client.schemas.registry import Definition, Reference, Registry
 from client.topics import NewTopic, all_topics, create_topics
 from client.users import NewPassword, alter_passwords
+from commands.client.config import CLIENT_METRICS
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.document import FileError
 from commands.cluster_file.plan import Applier
 from commands.cluster_file.topics import BrokerUnavailableError
-from commands.clusters.config import CLIENT_METRICS
 from protocol.sasl.scram import MECHANISMS
 from tests.features.apply.support import WITH_ACLS, Target
 from tests.support.node import BarnabasNode, NodeFailedError

@@ -6,10 +6,10 @@ import jsonschema
 import pytest
 import yaml
 
+from commands.client.apply import JSON_SCHEMA
 from commands.cluster_file import declarations
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.document import FileError
-from commands.clusters.apply import JSON_SCHEMA
 from tests.support.node import ROOT
 
 CLEAN = """\

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from commands.clusters.main import main
+from commands.client.main import main
 from commands.kafka import consumer_groups
 from tests.support.metrics_page import samples_of, scrape
 from tests.support.node import BarnabasNode, running_node

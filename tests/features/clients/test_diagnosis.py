@@ -18,7 +18,7 @@ from confluent_kafka import Producer
 from client.addresses import parse_addresses
 from client.client import Client
 from client.groups import commit
-from commands.clusters.main import main
+from commands.client.main import main
 from protocol.ids import TopicPartition
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.clusters import COMMANDS
+from commands.client import COMMANDS
 from commands.examples import examples
 from tests.support.node import ROOT, running_node
 from tests.support.ports import free_ports

@@ -29,7 +29,7 @@ from broker.web.metrics.table import METRICS
 from client.addresses import parse_addresses
 from client.client import Client
 from client.offsets import leaders
-from commands.clusters.main import main
+from commands.client.main import main
 from tests.support.certificates import Authority
 from tests.support.metrics_page import scrape
 from tests.support.node import ROOT, BarnabasNode, running_node

@@ -132,7 +132,7 @@ def check_own_throttles(bootstrap: str, second_broker: str) -> None:
     rows_of(bootstrap, command)
     rows_of(bootstrap, "cluster reassign mine --brokers 1 --throttle 100MB --no-wait -y")
     wait_until(lambda: rates(bootstrap) == set(), "the throttle goes though nobody waits for the end")
-    with mock.patch("commands.clusters.operations.reassign.reassign", side_effect=UnreachableError("gone")):
+    with mock.patch("commands.client.operations.reassign.reassign", side_effect=UnreachableError("gone")):
         assert run_line("cluster reassign mine --brokers 3 --throttle 1KB -y", bootstrap).code == FAILED
     assert rates(bootstrap) == set()
 

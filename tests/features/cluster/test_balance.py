@@ -18,7 +18,7 @@ from client.cluster import describe_quorum
 from client.reassignments import reassign as start_moves
 from client.reassignments import reassignments
 from client.topics import all_topics
-from commands.clusters.operations import monitor
+from commands.client.operations import monitor
 from protocol.ids import TopicPartition
 from protocol.throttled_replicas import DIRECTORY_RATE, LEADER_RATE, LEADER_REPLICAS, RATES, REPLICAS
 from tests.features.cluster.test_administration import rows_of
@@ -214,7 +214,7 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
         def cancel(*_, **__):
             rows_of(bootstrap, "cluster reassign --cancel")
 
-        wait = "commands.clusters.operations.monitor.wait"
+        wait = "commands.client.operations.monitor.wait"
         with mock.patch(wait, cancel), mock.patch("admin.balance.executor.PROPAGATION_S", 0):
             assert "was cancelled or replaced" in refusal(bootstrap, "rebalance --throttle 10KB")
         wait_until(lambda: not throttles(bootstrap) and replica_counts(bootstrap)[1] == 6)

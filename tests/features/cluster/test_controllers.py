@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from commands.clusters.main import main
+from commands.client.main import main
 from tests.support.cluster import Cluster, ClusterNode, running_cluster
 from tests.support.kafka_commands import Done, command
 from tests.support.lines import run_line

@@ -6,7 +6,7 @@ import socket
 import pytest
 import yaml
 
-from commands.clusters.main import main
+from commands.client.main import main
 from tests.support.launcher import BARNABAS, ROOT
 from tests.support.node import running_node
 from tests.support.ports import free_ports

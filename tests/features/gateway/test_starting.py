@@ -22,7 +22,7 @@ import pytest
 
 from barnabas.testing import Broker, Cluster
 from client.errors import ClientError
-from commands.clusters.main import build_parser
+from commands.client.main import build_parser
 from commands.schemas import locator
 from tests.support.cluster import COMBINED, running_cluster
 from tests.support.image import image_script

@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from commands.clusters.operations.health import sentence
+from commands.client.operations.health import sentence
 from protocol.errors import ErrorCode
 from tests.support import wire
 from tests.support.cluster import BROKER, CONTROLLER, Cluster, running_cluster

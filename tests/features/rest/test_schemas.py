@@ -12,8 +12,8 @@ import pytest
 
 from client.schemas.registry import Definition, Registry
 from client.schemas.wire import framed
-from commands.clusters.main import build_parser, main
-from commands.clusters.names import names_of
+from commands.client.main import build_parser, main
+from commands.client.names import names_of
 from commands.connecting.target import SCHEMA_REGISTRY
 from tests.features.rest.languages import AVRO, FIELDS, JSON, LANGUAGES, ORDER, PROTOBUF, Language
 from tests.features.rest.proxy import Proxy, b64, proxy_here
@@ -46,7 +46,7 @@ def saved(folder: Path, name: str, text: str) -> Path:
 @pytest.fixture
 def schema(proxy: Proxy, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Schema:
     """Runs `barnabas schema` in this process."""
-    monkeypatch.setattr("commands.clusters.main.prepare", lambda: None)
+    monkeypatch.setattr("commands.client.main.prepare", lambda: None)
 
     def run(*words: object) -> Done:
         code = main(["schema", "--schema-registry", proxy.registry_url, *map(str, words)])

@@ -6,7 +6,7 @@ from confluent_kafka import Producer
 
 from client.schemas.registry import Definition, Registry
 from client.schemas.serde import Serde, Target
-from commands.clusters.main import main
+from commands.client.main import main
 from commands.sql.topics import TopicTable
 from tests.support.librdkafka import create_topic
 from tests.support.node import running_node
@@ -27,7 +27,7 @@ class Sql:
             add(table, records)
 
         monkeypatch.setattr(TopicTable, "add", count)
-        monkeypatch.setattr("commands.clusters.main.prepare", lambda: None)
+        monkeypatch.setattr("commands.client.main.prepare", lambda: None)
         monkeypatch.setattr("commands.records.read_loop.ReadLoop.stop_at", lambda *_: None)
         monkeypatch.setattr("gc.set_threshold", lambda _: None)
 

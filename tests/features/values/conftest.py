@@ -30,7 +30,7 @@ def broker_and_console(tmp_path_factory):
 @pytest.fixture
 def tools(broker_and_console, capsys, monkeypatch, tmp_path):
     # The commands run in this process, and must leave it as it is.
-    monkeypatch.setattr("commands.clusters.main.prepare", lambda: None)
+    monkeypatch.setattr("commands.client.main.prepare", lambda: None)
     monkeypatch.setattr("commands.records.read_loop.ReadLoop.stop_at", lambda *_: None)
     for module in ("kafka.stoppable_input", "records.writer"):
         monkeypatch.setattr(f"commands.{module}.signal", Mock())

@@ -12,7 +12,7 @@ from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 from client.addresses import parse_addresses
 from client.client import Client
 from client.transactions import open_transactions
-from commands.clusters.main import main
+from commands.client.main import main
 from commands.connecting import librdkafka
 from tests.features.console.forms import send
 from tests.features.rest.proxy import Proxy, b64

@@ -1,4 +1,4 @@
-"""Runs the admin commands of `tests/unit/commands/clusters/test_administration.py` against Apache Kafka, with the same
+"""Runs the admin commands of `tests/unit/commands/client/test_administration.py` against Apache Kafka, with the same
 expectations. ACLs are left out, because this cluster has none."""
 
 from __future__ import annotations

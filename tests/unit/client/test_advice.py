@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from client.advice import advising_for, command
-from commands.clusters.main import build_parser, parse_options
+from commands.client.main import build_parser, parse_options
 
 
 def test_a_command_goes_to_the_same_cluster_with_the_same_login() -> None:

@@ -13,7 +13,7 @@ from client.errors import RefusedError
 from client.groups import committed, delete_group, describe_group
 from client.lag import describe_full_lag, describe_lag
 from client.transactions import describe_transaction
-from commands.clusters.main import main
+from commands.client.main import main
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription

@@ -17,7 +17,7 @@ from client.connection import Connection
 from client.errors import ThrottledError, UnreachableError
 from client.range_reader import Missing, RangeReader
 from client.reader import FetchConfig, Reader
-from commands.clusters.main import main
+from commands.client.main import main
 from commands.kafka.main import main as kafka_main
 from gateway.http.clients import AGE_S, ClientPool
 from protocol.constants import EARLIEST, LATEST

@@ -10,8 +10,8 @@ import pytest
 
 from client.errors import ClientError
 from client.schemas.registry import Definition, Verdict
-from commands.clusters.main import build_parser
-from commands.clusters.schema import LEVELS
+from commands.client.main import build_parser
+from commands.client.schema import LEVELS
 from commands.connecting.target import SCHEMA_REGISTRY
 from commands.schemas.files import read_schema
 from commands.schemas.locator import registry_of, usual_url

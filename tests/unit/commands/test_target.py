@@ -10,8 +10,8 @@ import pytest
 from client.addresses import Address
 from client.errors import ClientError
 from client.schemas.access import access_of
-from commands.clusters.arguments import target_of
-from commands.clusters.main import build_parser, main
+from commands.client.arguments import target_of
+from commands.client.main import build_parser, main
 from commands.connecting import profiles, target
 from commands.connecting.connection import read_properties
 from commands.connecting.target import Target, resolve_target, with_default_port
@@ -29,7 +29,7 @@ def admin_file(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.delenv(target.PROFILE)
     monkeypatch.setattr(target, "SYSTEM_DIRECTORY", tmp_path)
-    monkeypatch.setattr("commands.clusters.main.prepare", lambda: None)
+    monkeypatch.setattr("commands.client.main.prepare", lambda: None)
     monkeypatch.chdir(tmp_path)
     for name in ("one", "two"):
         profiles.write_profile(name, {"bootstrap.servers": f"{name}:9092", **LOGIN})

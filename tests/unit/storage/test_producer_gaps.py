@@ -100,9 +100,9 @@ def test_a_rejected_batch_is_not_overtaken_by_a_producer_that_may_skip():
     rejected = RejectedBatches(lambda: 0.0)
     rejected.remember(replica, first, ErrorCode.NOT_ENOUGH_REPLICAS)
     with pytest.raises(ApiError, match="has to send sequence 5 first") as raised:
-        rejected.check_first(replica, second)
+        rejected.check_no_earlier_rejection(replica, second)
     assert rejected.reason(replica, second.buffer, raised.value.code) == ErrorCode.NOT_ENOUGH_REPLICAS
-    rejected.check_first(replica, first)
+    rejected.check_no_earlier_rejection(replica, first)
 
 
 @pytest.mark.parametrize(

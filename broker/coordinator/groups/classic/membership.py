@@ -388,7 +388,7 @@ class Membership:
         self._rebalances.start_session(group, group.members[request.member_id])
         is_rebalancing = group.state is GroupState.PREPARING_REBALANCE
         error = ErrorCode.REBALANCE_IN_PROGRESS if is_rebalancing else ErrorCode.NONE
-        return CoordinatorResult(HeartbeatResponse(error_code=error), saw=())
+        return CoordinatorResult(HeartbeatResponse(error_code=error), waits_for_commit_of=())
 
     # ---- LeaveGroup
 
@@ -406,7 +406,7 @@ class Membership:
         response = LeaveGroupResponse(members=members)
         left = [member.member_id for member in members if not member.error_code]
         if group is None or not left:
-            return CoordinatorResult(response, saw=(request.group_id,))
+            return CoordinatorResult(response, waits_for_commit_of=(request.group_id,))
         removed = NOTHING
         if group.state in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             reasons = dict.fromkeys(identity.reason for identity in request.members if identity.reason)
@@ -414,7 +414,9 @@ class Membership:
             removed = self._rebalances.prepare_or_complete_join(group, why, now_ms)
         elif group.state is GroupState.PREPARING_REBALANCE:
             removed = self._rebalances.maybe_complete_join(group, now_ms)
-        return CoordinatorResult(response, removed.records, saw=(request.group_id,), on_done=removed.on_done)
+        return CoordinatorResult(
+            response, removed.records, waits_for_commit_of=(request.group_id,), on_done=removed.on_done
+        )
 
     def _remove(self, group: ClassicGroup, identity: LeaveGroupRequest.MemberIdentity) -> ErrorCode:
         member_id = identity.member_id
@@ -458,7 +460,9 @@ def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> 
     coordinator sent the generation to a member and then crashed, the record could be lost. The next coordinator could
     then use the same generation number again.
     """
-    return CoordinatorResult(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
+    return CoordinatorResult(
+        None, waits_for_commit_of=(group.group_id,), on_done=lambda error, _: reply(append_error(error))
+    )
 
 
 def _refuse_join(reply: JoinReply, member_id: str, error: ErrorCode) -> CoordinatorResult[None]:

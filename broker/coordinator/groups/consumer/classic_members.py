@@ -133,7 +133,7 @@ class ClassicMembers:
             self._sessions.await_sync(group.group_id, member)
             reply(response)
 
-        return CoordinatorResult(None, new, saw=(group.group_id,), on_done=on_done)
+        return CoordinatorResult(None, new, waits_for_commit_of=(group.group_id,), on_done=on_done)
 
     def _downgrade(
         self, group: ConsumerGroup, change: MemberUpdate, others: list[ConsumerMember], reply: JoinReply, now_ms: int
@@ -212,7 +212,7 @@ class ClassicMembers:
                 self._sessions.prolong(group.group_id, member)
             reply(SyncGroupResponse(error_code=append_error(error)) if error else response)
 
-        return CoordinatorResult(None, saw=(group.group_id,), on_done=on_done)
+        return CoordinatorResult(None, waits_for_commit_of=(group.group_id,), on_done=on_done)
 
     # ---- Heartbeat
 
@@ -221,9 +221,9 @@ class ClassicMembers:
         member = self._classic_member(group, request.member_id, request.group_instance_id, request.generation_id)
         self._sessions.prolong(group.group_id, member)
         if not (_is_rebalancing(group, member) or self._needs_assignment(group)):
-            return CoordinatorResult(HeartbeatResponse(), saw=())
+            return CoordinatorResult(HeartbeatResponse(), waits_for_commit_of=())
         self._sessions.await_join(group.group_id, member)
-        return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
+        return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), waits_for_commit_of=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
         """Whether the group needs a new assignment, but has only classic members.
@@ -271,7 +271,7 @@ class ClassicMembers:
                 )
             )
         if not leaving:
-            return CoordinatorResult(response, saw=(group.group_id,))
+            return CoordinatorResult(response, waits_for_commit_of=(group.group_id,))
         return self._sessions.remove(group, leaving.values(), response, now_ms)
 
 

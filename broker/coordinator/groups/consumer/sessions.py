@@ -118,4 +118,4 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
                 del self._member_epochs[group_id]
                 self._reopen(group_id, before)
 
-        return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
+        return CoordinatorResult(reply, new, waits_for_commit_of=(group_id,), on_done=on_done)

@@ -57,7 +57,7 @@ class ModernGroups(Generic[G, D]):
 
     def describe(self, group_ids: Iterable[str]) -> CoordinatorResult[list[D]]:
         ids = tuple(group_ids)
-        return CoordinatorResult([self._describe(group_id) for group_id in ids], saw=ids)
+        return CoordinatorResult([self._describe(group_id) for group_id in ids], waits_for_commit_of=ids)
 
     def _describe(self, group_id: str) -> D:
         if not group_id:

@@ -99,7 +99,7 @@ class MemberSessions(Generic[G, E]):
             else:
                 group.last_rebalance = now_ms, f"{', '.join(member.client_id for member in members)} {reason}"
 
-        return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
+        return CoordinatorResult(reply, new, waits_for_commit_of=(group_id,), on_done=on_done)
 
     def _reopen(self, group_id: str, members: Collection[E]) -> None:
         """Restarts the session timers of members whose removal could not be written to the log.

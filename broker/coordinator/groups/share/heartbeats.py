@@ -100,7 +100,9 @@ class _Heartbeat:
             partitions = listed_as(ShareGroupHeartbeatResponse.TopicPartitions, member.assigned)
             response.assignment = ShareGroupHeartbeatResponse.Assignment(topic_partitions=partitions)
         return CoordinatorResult(
-            HeartbeatResult(response, is_lacking or not group.is_verified), self._new, saw=(group.group_id,)
+            HeartbeatResult(response, is_lacking or not group.is_verified),
+            self._new,
+            waits_for_commit_of=(group.group_id,),
         )
 
     def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:

@@ -131,7 +131,7 @@ class ShareRequests:
         def keys(shard: GroupShard) -> CoordinatorResult[list[SharePartitionKey]]:
             group = shard.share.groups.get(group_id)
             found = {} if group is None else group.tracked.only(self._shards.topics.image.by_id).initialized
-            return CoordinatorResult(state_changes.keys_of(group_id, found), saw=(group_id,))
+            return CoordinatorResult(state_changes.keys_of(group_id, found), waits_for_commit_of=(group_id,))
 
         return await self._step(group_id, keys)
 
@@ -206,8 +206,8 @@ class ShareRequests:
             try:
                 outcome = step(shard)
             except ApiError as error:
-                return CoordinatorResult(error, saw=(group_id,))
-            return CoordinatorResult(outcome.reply, outcome.records, saw=(group_id,))
+                return CoordinatorResult(error, waits_for_commit_of=(group_id,))
+            return CoordinatorResult(outcome.reply, outcome.records, waits_for_commit_of=(group_id,))
 
         performed: ResultOrFuture[T | ApiError] = self._shards.perform(
             group_id, "share-group-state", operation, ApiError

@@ -106,4 +106,4 @@ def _record_state(
         if tracked == group.tracked
         else (records.state_partition_metadata_record(group.group_id, tracked, groups.topics.image),)
     )
-    return CoordinatorResult(reply, new, saw=(group.group_id,))
+    return CoordinatorResult(reply, new, waits_for_commit_of=(group.group_id,))

@@ -106,7 +106,9 @@ class StreamsHeartbeats:
         response = self._response(at, request, step._replace(after=member), reported)
         statuses = _statuses(at, member, delay, client.api_version)
         response.status = [Response.Status(status_code=code, status_detail=detail) for code, detail in statuses]
-        return CoordinatorResult(HeartbeatResult(response, at.layout.to_create), new, saw=(group.group_id,))
+        return CoordinatorResult(
+            HeartbeatResult(response, at.layout.to_create), new, waits_for_commit_of=(group.group_id,)
+        )
 
     # ---- the group and the member
 
@@ -225,7 +227,9 @@ class StreamsHeartbeats:
             return self._sessions.remove(group, [member], heard, now_ms)
         since = dict.fromkeys(member.assigned.active, JOINING_EPOCH)
         away = replace(member, epoch=STATIC_LEAVING_EPOCH, revoking=NO_TASKS, active_since=since)
-        return CoordinatorResult(heard, [records.current_record(group.group_id, away)], saw=(group.group_id,))
+        return CoordinatorResult(
+            heard, [records.current_record(group.group_id, away)], waits_for_commit_of=(group.group_id,)
+        )
 
 
 def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord]) -> Topology:

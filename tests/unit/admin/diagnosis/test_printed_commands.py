@@ -15,7 +15,7 @@ import pytest
 from admin.diagnosis.findings import findings
 from admin.diagnosis.snapshot import OpenTransaction
 from client.advice import advising_for
-from commands.clusters.main import COMMANDS, build_parser, parse_options
+from commands.client.main import COMMANDS, build_parser, parse_options
 from commands.main import build_main_parser
 from config.single_node import CLUSTER_ID_KEY
 from protocol.acls import Operation, PatternType, ResourceType

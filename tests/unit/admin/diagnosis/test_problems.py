@@ -10,7 +10,7 @@ from admin.diagnosis.findings import findings
 from admin.diagnosis.problems import group_problems
 from admin.diagnosis.remedy import advise, split_remedy
 from admin.diagnosis.snapshot import LogDir, Outcome
-from commands.clusters.doctor import show
+from commands.client.doctor import show
 from tests.features.doctor.record import RECORDED
 from tests.support.cluster_snapshots import from_json
 from tests.unit.admin.diagnosis.healthy import SECOND, healthy, probe, topic

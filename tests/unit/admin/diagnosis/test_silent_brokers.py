@@ -173,7 +173,7 @@ def test_doctor_does_not_call_an_unchecked_broker_healthy(cluster, capsys):
     cluster.tags = {each: {} for each in IDS}
 
     def run_doctor(silent):
-        with patch("commands.clusters.doctor.gather", return_value=SimpleNamespace(snapshot=collect(cluster, silent))):
+        with patch("commands.client.doctor.gather", return_value=SimpleNamespace(snapshot=collect(cluster, silent))):
             assert main(["doctor", "--table", "-b", f"127.0.0.1:{cluster.brokers[1].port}"]) == 0
         return capsys.readouterr().out
 

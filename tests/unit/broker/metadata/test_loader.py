@@ -230,13 +230,13 @@ async def test_long_work_is_done_in_slices() -> None:
     bench.clock = _SlowClock(bench.clock)  # type: ignore[assignment]
     bench.loader._clock = bench.clock
     bench.commit(BOOTSTRAPPED, *[NOOP] * 1000)
-    assert not bench.loader.is_at_rest and bench.recorder.images == []
+    assert not bench.loader.is_idle and bench.recorder.images == []
     bench.commit(NOOP)
-    rests: list[int] = []
-    bench.loader.add_rest_listener(lambda: rests.append(bench.loader.published_offset))
-    while not bench.loader.is_at_rest:
+    idle_offsets: list[int] = []
+    bench.loader.add_idle_listener(lambda: idle_offsets.append(bench.loader.published_offset))
+    while not bench.loader.is_idle:
         await asyncio.sleep(0)
-    assert rests == [1001] and bench.recorder.offsets[-1] == 1001
+    assert idle_offsets == [1001] and bench.recorder.offsets[-1] == 1001
 
 
 class _SlowClock:
@@ -259,9 +259,9 @@ async def test_a_publisher_that_takes_its_time_holds_up_those_after_it() -> None
     bench.commit(BOOTSTRAPPED)
     bench.commit(NOOP)
     await asyncio.sleep(0)
-    assert log == ["slow@0"] and not bench.loader.is_at_rest
+    assert log == ["slow@0"] and not bench.loader.is_idle
     gate.set_result(None)
-    while not bench.loader.is_at_rest:
+    while not bench.loader.is_idle:
         await asyncio.sleep(0)
     assert log == ["slow@0", "after@0", "slow@1", "after@1"]
 

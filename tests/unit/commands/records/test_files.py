@@ -10,8 +10,8 @@ import pytest
 
 from admin.columns import FetchedRecords
 from client.errors import ClientError
-from commands.clusters.main import build_parser
-from commands.clusters.produce import _read_records
+from commands.client.main import build_parser
+from commands.client.produce import _read_records
 from commands.records.csv_output import CsvPrinter
 from commands.records.scanner import MemorySource
 from protocol.ids import TopicPartition

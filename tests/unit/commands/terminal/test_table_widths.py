@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import commands
-from commands.clusters import group, top
+from commands.client import group, top
 from commands.sql.output import list_columns
 from commands.terminal.rows import Column
 from commands.terminal.tables import Printer

@@ -85,7 +85,7 @@ class CountingShard:
         return CoordinatorResult(total, [record_of(name, total)])
 
     def read(self, name: str) -> CoordinatorResult[int]:
-        return CoordinatorResult(self.sums.get(name, 0), saw=(name,))
+        return CoordinatorResult(self.sums.get(name, 0), waits_for_commit_of=(name,))
 
 
 class Bench:
@@ -183,7 +183,7 @@ async def test_a_reply_without_read_dependencies_does_not_wait_and_others_do() -
     bench.log.is_held = True
     bench.add("w")
     bench.do("all", lambda shard: CoordinatorResult(7))
-    bench.do("none", lambda shard: CoordinatorResult(8, saw=()))
+    bench.do("none", lambda shard: CoordinatorResult(8, waits_for_commit_of=()))
     assert bench.results == {"none": (ErrorCode.NONE, 8)}
     bench.log.advance(PARTITION)
     assert bench.results["all"] == (ErrorCode.NONE, 7)

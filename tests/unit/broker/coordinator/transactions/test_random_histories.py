@@ -138,7 +138,7 @@ class History:
             for transaction in shard.transactions.values():
                 assert transaction.epoch >= self.epochs.get(transaction.producer_id, 0)
                 self.epochs[transaction.producer_id] = transaction.epoch
-                if transaction.state.is_at_rest:
+                if transaction.state.is_idle:
                     assert not transaction.partitions
             for transactional_id in shard.completing:
                 assert transactional_id in shard.transactions
@@ -156,7 +156,7 @@ class History:
             bench.markers.write_all()
             bench.time.pass_ms(5_000)
         for transaction in bench.shard.transactions.values():
-            assert transaction.state.is_at_rest or transaction.state is TransactionState.ONGOING
+            assert transaction.state.is_idle or transaction.state is TransactionState.ONGOING
             assert transaction.state is not TransactionState.ONGOING or not transaction.has_timed_out(
                 bench.time.wall_ms() - 20_000
             )

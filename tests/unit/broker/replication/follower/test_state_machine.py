@@ -138,7 +138,7 @@ def take(
 ) -> list[tuple[FetchState, FetchAction]]:
     code, found = fetcher.on_response(response)
     assert code == ErrorCode.NONE
-    return [(state, fetcher.judge(state, data, now_s)) for state, data in found]
+    return [(state, fetcher.choose_action(state, data, now_s)) for state, data in found]
 
 
 def grow(fetcher: FetcherStateMachine, replica: FakeReplica, *epochs: int, now_s: float = 0.0) -> None:
@@ -366,7 +366,7 @@ def test_a_response_to_a_stale_request_is_ignored() -> None:
     assert not fetcher.add(replica, 5), "nothing new"
     assert fetcher.add(replica, 6)
     assert fetcher.has_news
-    assert [verdict for _, verdict in take(fetcher, answer(replica))] == [FetchAction.LEFT]
+    assert [verdict for _, verdict in take(fetcher, answer(replica))] == [FetchAction.NOTHING]
     assert asked(fetcher.next_fetch(0.0))[replica.key].current_leader_epoch == 6
 
 
@@ -513,7 +513,7 @@ def out_of_range(replica: FakeReplica) -> tuple[FetcherStateMachine, FetchState]
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
     ((state, verdict),) = take(fetcher, answer(replica, error=ErrorCode.OFFSET_OUT_OF_RANGE))
-    assert verdict is FetchAction.LEFT
+    assert verdict is FetchAction.NOTHING
     assert fetcher.look_ups(0.0) == [state]
     assert fetcher.next_fetch(0.0) is None
     return fetcher, state
@@ -592,7 +592,7 @@ def test_truncation_of_diverging_logs(epochs: tuple[int, ...], told: tuple[int, 
     if cut is None:
         assert verdict is FetchAction.APPEND
         return
-    assert verdict is FetchAction.LEFT
+    assert verdict is FetchAction.NOTHING
     assert cut_and_go_on(fetcher, state, replica) == cut
     assert asked(fetcher.next_fetch(0.0))[replica.key].fetch_offset == cut.offset
 

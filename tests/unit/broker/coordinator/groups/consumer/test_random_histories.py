@@ -201,7 +201,7 @@ def _compare_heartbeats_with_general_path():
         if fast is not None:
             with patch.object(ConsumerHeartbeats, "_try_fast_path", lambda *_: None):
                 general = heartbeats.heartbeat(*arguments)
-            results.append([(each.reply, list(each.records), each.saw) for each in (fast, general)])
+            results.append([(each.reply, list(each.records), each.waits_for_commit_of) for each in (fast, general)])
         return fast
 
     with patch.object(ConsumerHeartbeats, "_try_fast_path", compared):

@@ -1,0 +1,103 @@
+"""`barnabas group replay`: sends the dead letters of a share group back to their source topics.
+
+A dead letter names the topic and offset of the original record, and the command reads the original record at that
+offset. But the dead letter has no topic id. If the topic was deleted and created again, the offset may now hold an
+unrelated record. The command detects this in one of two ways:
+
+- If the dead letter contains a copy of the original key and value, the record must match that copy.
+- Otherwise, the record's timestamp must be at most an hour later than the dead letter's.
+
+After an interrupted run, the next run may send up to 200 dead letters a second time.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from admin.dead_letters.letters import DeadLetterQueue
+from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites, other_readers
+from client.producer import Producer
+from commands.client.arguments import client_of, output_format, usage_error
+from commands.terminal.questions import confirm, describe_names
+from commands.terminal.rows import Column, Row, show
+from common.escaping import escape
+from common.exits import FAILED, OK
+from common.quantities import pluralize
+from common.times import time_text
+
+_COLUMNS: Final = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("offset", is_number=True),
+    Column("failed", drop_order=1),
+    Column("origin", drop_order=2),
+    Column("result", is_message=True),
+)
+
+
+def run(options: argparse.Namespace) -> int:
+    if options.since is not None and options.until is not None and options.since > options.until:
+        usage_error(
+            options, "the range ends before it begins: give --since the earlier time, and --until the later one"
+        )
+    counts: Counter[Origin | None] = Counter()
+
+    def rows(replay: Replay) -> Iterator[Row]:
+        for result in replay.run():
+            counts[result.origin if result.error is None else None] += 1
+            yield _row(result, options.dry_run)
+
+    with client_of(options) as client:
+        queue = DeadLetterQueue(client, options.name)
+        if not options.dry_run:
+            queue.copy_shared_progress(Producer())
+        replay = Replay(queue, TimeRange(options.since, options.until), is_dry_run=options.dry_run)
+        topics = sorted({letter.source.topic for letter in replay.pending()})
+        if not topics:
+            _print(f"{queue.topic} has no dead letters of group {options.name} to replay")
+            return OK
+        warnings = list(describe_overwrites(client, topics))
+        if readers := other_readers(client, options.name, topics):
+            others, read = describe_names(readers, "group"), describe_names(topics, "topic")
+            warnings.append(f"the replayed records go to all readers of {read}, including {others}")
+        for warning in warnings:
+            _print(f"warning: {warning}")
+        if warnings:
+            confirm(
+                "Replay them anyway?",
+                options.yes or options.dry_run or not (sys.stdin.isatty() and sys.stderr.isatty()),
+            )
+        show(rows(replay), _COLUMNS, output_format(options))
+    if counts[Origin.COPY]:
+        records = pluralize(counts[Origin.COPY], "record")
+        _print(f"warning: the headers of {records} are missing, because only the copies in the dead letters are left")
+    if counts[None]:
+        _print(f"{pluralize(counts[None], 'dead letter')} cannot be replayed")
+    return FAILED if counts[None] else OK
+
+
+def _row(result: ReplayResult, is_dry_run: bool) -> Row:
+    letter, origin, error = result
+    text = "would be sent" if is_dry_run else "sent"
+    if error is not None:
+        text = f"not sent: {error}"
+    elif origin is Origin.COPY:
+        text += " without its headers"
+    elif origin is Origin.DUPLICATE:
+        text += " for an earlier letter"
+    return {
+        **letter.source._asdict(),
+        "offset": letter.source_offset,
+        "failed": time_text(letter.record.timestamp),
+        "origin": None if origin is None else origin.value,
+        "result": text,
+    }
+
+
+def _print(text: str) -> None:
+    sys.stdout.flush()
+    print(f"barnabas: {escape(text)}", file=sys.stderr)

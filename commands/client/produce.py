@@ -1,0 +1,350 @@
+"""`barnabas produce`: writes records to a topic, from the command line, a file or a pipe."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import stat
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import nullcontext
+from itertools import chain, islice
+from typing import TYPE_CHECKING, Any, Final
+
+from admin.records import ProducerRecord
+from client.advice import command
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.topics import CREATION_S, partitions_to_write
+from commands.client.arguments import client_of, output_format, usage_error
+from commands.kafka.stoppable_input import StoppableInput
+from commands.records.delivery_report import COLUMNS, DeliveryReport
+from commands.records.expiry_warning import ExpiryWarning
+from commands.records.file_options import add_input, check_file_options
+from commands.records.json_input import is_json, value_records, whole_records
+from commands.records.key_warning import KeyWarning
+from commands.records.options import CSV, JSON, JSON_VALUES, add_client, client_settings, record_format
+from commands.records.scanner import Source, TruncatedInputError, check_scannable, records
+from commands.records.size_limits import REQUEST_BYTES_MAX, SizeLimits
+from commands.records.template import Field, Item, Part, TemplateError, Text, unescape
+from commands.records.text_input import as_utf8, lines_of
+from commands.records.topic_settings import TopicSettings
+from commands.records.writer import Writer
+from commands.schemas.options import add_encoding, wants_encoding
+from commands.terminal.progress import progress
+from commands.terminal.rows import show
+from common.escaping import escape
+from common.exits import OK, SIGNALLED
+from common.quantities import pluralize
+from protocol.errors import ErrorCode
+
+if TYPE_CHECKING:
+    from commands.records.encoder import RecordEncoder
+
+CHECKED_FIRST: Final = 1000
+"""How many CSV or JSON records are converted before the first one is produced. This catches most input errors before
+anything is written.
+"""
+LINE: Final = (Field(Item.VALUE), Text(b"\n"))
+DELIVERY_MS: Final = 60_000
+"""How long a record may wait for its partition's leader."""
+ACKS: Final = ("all", "1", "0")
+CODECS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
+ANY: Final = "any"
+PROGRESS_EVERY_RECORDS: Final = 1000
+"""The number of records between updates of the progress bar."""
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("topic", nargs="?", metavar="TOPIC", help="the topic; not needed if each record names its own")
+    parser.add_argument("values", nargs="*", metavar="VALUE", help="a record; without one, standard input is read")
+    parser.add_argument("--file", metavar="FILE", help="read this file instead of standard input")
+    form = parser.add_mutually_exclusive_group()
+    form.add_argument(
+        "-f",
+        "--format",
+        type=_readable_format,
+        metavar="FORMAT",
+        help="csv with a header row; jsonl, for JSON values in lines or in an array; json, as `consume` prints it; "
+        r"or such as '%%k %%v\n'; without it, each line is a value",
+    )
+    form.add_argument("-K", "--key-separator", metavar="TEXT", type=_separator, help="each line is KEY, TEXT and VALUE")
+    parser.add_argument("-k", "--key", type=os.fsencode, help="the key of records without a key")
+    parser.add_argument(
+        "-H", "--header", type=_header, action="append", default=[], metavar="NAME=VALUE", help="a header (repeatable)"
+    )
+    parser.add_argument(
+        "-p",
+        "--partition",
+        type=_partition,
+        metavar="N",
+        help="the partition; `any` chooses it by the key, even if the input names one",
+    )
+    parser.add_argument("-Z", "--tombstones", action="store_true", help="an empty value is null, and deletes its key")
+    parser.add_argument("--new-timestamps", action="store_true", help="use the current time, not that in the input")
+    parser.add_argument("-z", "--compression", choices=CODECS, help="how records are compressed")
+    parser.add_argument("--acks", choices=ACKS, help="how many replicas must acknowledge a record (all)")
+    add_input(parser)
+    add_encoding(parser)
+    add_client(parser, "producer")
+    parser.set_defaults(run=produce, parser=parser)
+
+
+def produce(options: argparse.Namespace) -> int:
+    check_file_options(options)
+    if options.topic is None and options.format in (None, CSV, JSON_VALUES):
+        usage_error(options, "the following arguments are required: TOPIC")
+    if options.values and (options.file or options.format or options.key_separator):
+        usage_error(options, "--file, --format and --key-separator are for input, and a VALUE replaces it")
+    defaults = {
+        "client.id": "barnabas",
+        "delivery.timeout.ms": str(DELIVERY_MS),
+        "max.request.size": str(REQUEST_BYTES_MAX),
+    }
+    told = {"acks": options.acks, "compression.type": options.compression}
+    settings = client_settings("producer", options, defaults, told)
+    source = None if options.values else _source(options.file)
+    report = DeliveryReport()
+    with client_of(options) as client:
+        client.retry(client.reach_a_node)  # librdkafka would retry forever, without giving the reason.
+        records = _records(options, source)
+        writer = Writer(settings, report.count)
+        try:
+            _write(Destinations(client, writer, options, settings), writer, records, source, report)
+        finally:
+            writer.flush(is_stopping=source is not None and source.signal is not None)
+            rows = list(report.rows())
+            if rows:
+                show(rows, COLUMNS, output_format(options))
+    if report.failed:
+        many = "1 record was" if report.failed == 1 else f"{report.failed} records were"
+        text = f"{many} not written: {escape(report.cause)}"
+        if writer.stopped_by is None:
+            raise ClientError(text)
+        print(f"barnabas: {text}", file=sys.stderr)
+    stopped_by = writer.stopped_by or (None if source is None else source.signal)
+    return OK if stopped_by is None else SIGNALLED + stopped_by
+
+
+class Destinations:
+    """Writes each record to its topic, after determining that topic and checking that it will accept the record."""
+
+    def __init__(
+        self, client: Client, writer: Writer, options: argparse.Namespace, settings: Mapping[str, Any]
+    ) -> None:
+        """Prepares the checks for each record. `settings` is the producer's librdkafka configuration."""
+        self._client = client
+        self._writer = writer
+        self._topic: str | None = options.topic
+        self._keys = KeyWarning(client, options, settings.get("partitioner", ""))
+        self._is_batch_size_chosen = "batch.size" in settings
+        topic_settings = TopicSettings(client)
+        self._expiry = ExpiryWarning(topic_settings)
+        self._limits = SizeLimits(topic_settings, is_compressed=settings.get("compression.type", "none") != "none")
+        self._partitions: dict[str, int] = {}
+
+    def write(self, record: ProducerRecord) -> None:
+        topic = self._choose_topic(record)
+        may_be_too_large = self._limits.check(topic, record)
+        self._keys.check(topic, self._partitions[topic], record)
+        self._writer.write(topic, record)
+        if may_be_too_large:
+            self._writer.wait_for_outcomes()  # No later record may be written if this one is refused.
+
+    def _choose_topic(self, record: ProducerRecord) -> str:
+        topic = self._topic or record.topic
+        if not topic:
+            raise ClientError("it has no topic: specify one, as in `barnabas produce TOPIC`")
+        if topic not in self._partitions:
+            self._partitions[topic] = self._count(topic)
+            if not self._is_batch_size_chosen:
+                self._writer.limit_batches(self._limits.choose_batch_bytes(topic))
+        if record.partition is not None and not 0 <= record.partition < self._partitions[topic]:
+            raise ClientError(
+                f"it is for partition {record.partition}, and {escape(topic)} has only {self._partitions[topic]} "
+                f"(numbered from 0): create the topic with more, or leave it to the key by `-p {ANY}`"
+            )
+        if record.timestamp is not None:
+            self._expiry.check(topic, record.timestamp)
+        return topic
+
+    def _count(self, topic: str) -> int:
+        try:
+            count, is_new = partitions_to_write(self._client, topic)
+        except RefusedError as error:
+            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                raise
+            raise ClientError(
+                f"there is no topic {escape(topic)}, and the cluster has not created it within {CREATION_S:g} seconds. "
+                f"If auto.create.topics.enable is false, run `{command('topic', 'create', names=[topic])}`"
+            ) from None
+        if is_new:
+            print(f"Created topic {escape(topic)} with {pluralize(count, 'partition')}.", file=sys.stderr)
+        return count
+
+
+def _write(
+    destinations: Destinations,
+    writer: Writer,
+    records: Iterable[ProducerRecord],
+    source: StoppableInput | None,
+    report: DeliveryReport,
+) -> None:
+    """Writes records until the input ends or a write fails."""
+    size = _size(source)
+    # A terminal or a pipe has no size, and so gets no progress bar.
+    with nullcontext(lambda _: None) if size is None else progress("producing", size) as tell:
+        try:
+            for number, record in enumerate(records, 1):
+                try:
+                    destinations.write(record)
+                except RefusedError:
+                    raise  # It names the topic, and the record may not be the cause.
+                except ClientError as error:
+                    raise ClientError(f"{record.place(number)}: {error}") from None
+                if source is not None and writer.window.is_full:
+                    tell(source.count)
+                    writer.wait_for_room(lambda: source.signal)
+                if report.failed:
+                    return
+                if source is not None and number % PROGRESS_EVERY_RECORDS == 0:
+                    tell(source.count)
+        except TruncatedInputError:
+            if source is None or source.signal is None:
+                raise
+
+
+def _records(options: argparse.Namespace, source: StoppableInput | None) -> Iterator[ProducerRecord]:
+    """Returns the records to produce, with the command line's defaults and any schema encoding applied."""
+    encoder = None
+    if wants_encoding(options):
+        from commands.records.encoder import RecordEncoder
+
+        encoder = RecordEncoder(options)
+    found = (_apply_defaults(record, options) for record in _read_records(options, source, encoder))
+    encoded = found if encoder is None else encoder.encoded(found)
+    if options.format in (CSV, JSON_VALUES) and _size(source) is not None:
+        return chain(list(islice(encoded, CHECKED_FIRST)), encoded)
+    return encoded
+
+
+def _read_records(
+    options: argparse.Namespace, source: StoppableInput | None, encoder: RecordEncoder | None
+) -> Iterator[ProducerRecord]:
+    if source is None:
+        yield from (ProducerRecord(os.fsencode(value)) for value in options.values)
+        return
+    if isinstance(options.format, tuple):
+        yield from records(options.format, source)
+        return
+    has_json_values = bool(encoder and encoder.value and options.key_separator is None)
+    text = as_utf8(source, options.charset, is_text=options.format is not None or has_json_values)
+    if options.format == CSV:
+        from commands.records.csv_input import CsvReader
+
+        parts = (encoder.key, encoder.value) if encoder else (None, None)
+        key, value = (part.value_type() if part else None for part in parts)
+        yield from CsvReader(lines_of(text), options, key, value)
+    elif options.format == JSON:
+        yield from whole_records(lines_of(text))
+    elif options.format == JSON_VALUES:
+        yield from value_records(lines_of(text), options.key_column)
+    else:
+        yield from _read_lines(options, text, encoder)
+
+
+def _read_lines(options: argparse.Namespace, text: Source, encoder: RecordEncoder | None) -> Iterator[ProducerRecord]:
+    key = () if options.key_separator is None else (Field(Item.KEY), Text(options.key_separator))
+    # Lines from Windows end in \r\n.
+    found = (
+        record._replace(value=None if record.value is None else record.value.removesuffix(b"\r"))
+        for record in records((*key, *LINE), text)
+    )
+    head = list(islice(found, 1))
+    if head and not key and _is_json_document(head[0].value or b"", options, encoder):
+        return value_records(((each.value or b"") + b"\n" for each in chain(head, found)), None)
+    return chain(head, found)
+
+
+def _is_json_document(first_line: bytes, options: argparse.Namespace, encoder: RecordEncoder | None) -> bool:
+    """Whether the input must be parsed as one JSON document, rather than as one value per line.
+
+    The input counts as a document in these cases:
+
+    - The values have a schema, and the input is indented JSON.
+    - The values have a schema that expects a record, but the input begins with an array.
+    - The values have no schema, and the input is a `.json` file with indented JSON.
+    """
+    is_array = first_line.lstrip().startswith(b"[")
+    is_indented = first_line.strip() in (b"[", b"{") or (is_array and not is_json(first_line))
+    if encoder and encoder.value:
+        return is_indented or (is_array and encoder.value.value_type().kind == "record")
+    is_json_file = (options.file or "").lower().endswith(".json")
+    if is_json_file and is_array and not is_indented:
+        print("Each line is one record. `-f jsonl` writes one for each element of an array.", file=sys.stderr)
+    return is_json_file and is_indented
+
+
+def _apply_defaults(record: ProducerRecord, options: argparse.Namespace) -> ProducerRecord:
+    """Returns the record with the command's options applied, such as a default key, a partition or extra headers."""
+    partition = record.partition if options.partition is None else options.partition
+    return record._replace(
+        value=None if options.tombstones and record.value == b"" else record.value,
+        key=options.key if record.key is None else record.key,
+        headers=[*record.headers, *options.header],
+        partition=None if partition == ANY else partition,
+        timestamp=None if options.new_timestamps else record.timestamp,
+    )
+
+
+def _source(file: str | None) -> StoppableInput:
+    if file is None:
+        if sys.stdin.isatty():
+            print("Each line is a record; Ctrl-D ends.", file=sys.stderr)
+        return StoppableInput(sys.stdin.fileno())
+    try:
+        descriptor = os.open(file, os.O_RDONLY)
+        os.read(descriptor, 0)  # fails for a folder
+        return StoppableInput(descriptor)
+    except OSError as error:
+        raise ClientError(f"{escape(file)} cannot be read: {error.strerror}") from None
+
+
+def _size(source: StoppableInput | None) -> int | None:
+    """Returns the size of the input in bytes, or None if it is unknown."""
+    if source is None:
+        return None
+    status = os.fstat(source.descriptor)
+    return status.st_size if stat.S_ISREG(status.st_mode) else None
+
+
+def _readable_format(text: str) -> tuple[Part, ...] | str:
+    found = JSON_VALUES if text == JSON_VALUES else record_format(text)
+    if isinstance(found, tuple):
+        try:
+            check_scannable(found)
+        except TemplateError as error:
+            raise argparse.ArgumentTypeError(str(error)) from None
+    return found
+
+
+def _separator(text: str) -> bytes:
+    separator = unescape(text)
+    if not separator:
+        raise argparse.ArgumentTypeError("a separator cannot be empty")
+    return separator
+
+
+def _header(text: str) -> tuple[str, bytes]:
+    name, found, value = text.partition("=")
+    if not found:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a header: it must be NAME=VALUE")
+    return name, os.fsencode(value)
+
+
+def _partition(text: str) -> int | str:
+    if text == ANY:
+        return ANY
+    if not text.isascii() or not text.isdigit():
+        raise argparse.ArgumentTypeError(f"{text!r} is not a partition: write a number, or {ANY}")
+    return int(text)

@@ -1,0 +1,53 @@
+"""`barnabas sql`: defines the command's arguments. The query runs in `commands/sql`, which needs `barnabas[sql]`."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from importlib.util import find_spec
+from typing import Final
+
+from client.errors import ClientError
+from commands.client.arguments import add_common
+from commands.records.formulas import add_escape_option
+from commands.schemas.locator import add_registry
+from common.packages import install_command
+
+REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=0.9"}
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("query", help="one SELECT; each topic is a table, and latest.TOPIC has each key's last record")
+    parser.add_argument("--into", metavar="FILE", help="write the result to a .parquet, .csv or .json file")
+    add_escape_option(parser)
+    parser.add_argument(
+        "--type",
+        type=_column_type,
+        action="append",
+        default=[],
+        metavar="COLUMN=TYPE",
+        help="give a column or a nested field a SQL type, as in data.total=DOUBLE (repeatable)",
+    )
+    parser.add_argument(
+        "--memory", metavar="SIZE", default="512MB", help="DuckDB's memory, beyond which it uses $TMPDIR (512MB)"
+    )
+    add_common(parser)
+    add_registry(parser)
+    parser.set_defaults(run=run)
+
+
+def run(options: argparse.Namespace) -> int:
+    if not all(map(find_spec, REQUIREMENTS)):
+        command = install_command(shlex.join(REQUIREMENTS.values()))
+        raise ClientError(f"SQL needs DuckDB, which the extra barnabas[sql] has. To add it: {command}")
+    from commands.sql.query import run_query
+
+    return run_query(options)
+
+
+def _column_type(text: str) -> tuple[str, str]:
+    """Parses `COLUMN=TYPE` into the column's name and its SQL type. For use as `type=` in argparse."""
+    column, _, type_ = text.rpartition("=")
+    if not (column.strip() and type_.strip()):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a column and its type: write it as total=DOUBLE")
+    return column.strip(), type_.strip()

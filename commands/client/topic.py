@@ -1,0 +1,477 @@
+"""`barnabas topic`: topics and their partitions."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Collection, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from admin.settings import config_error_hints
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.name_matching import is_pattern, match_names
+from client.topics import (
+    CLUSTER_DEFAULT,
+    NewTopic,
+    Partition,
+    Topic,
+    add_partitions,
+    all_topics,
+    create_topic,
+    delete_topics,
+    describe_topics,
+    topic_names,
+)
+from commands.client.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
+from commands.client.attempts import Attempts
+from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
+from commands.terminal.questions import confirm, describe_names
+from commands.terminal.rows import Column, Row, note, show, show_details, warn
+from common.exits import OK
+from common.listing import some_of
+from common.quantities import count_text, parse_timestamp, pluralize, size_text
+from protocol.errors import ErrorCode
+from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
+
+if TYPE_CHECKING:
+    from client.configs import Entry
+from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
+
+_NAMES = "a name, or a pattern such as 'order*'"
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+
+    listing = add_action(actions, "list", _run_list, "list topics")
+    add_names(listing, "topic", f"{_NAMES} (default: all)", count="*")
+    listing.add_argument("--internal", action="store_true", help="include internal topics")
+
+    describe = add_action(actions, "describe", _run_describe, "show topics with their partitions and settings")
+    add_names(describe, "topic", f"{_NAMES} (default: all)", count="*")
+
+    create = add_action(actions, "create", _run_create, "create topics")
+    add_names(create, "topic", "the name of a new topic", count="+")
+    create.add_argument(
+        "-p", "--partitions", type=int, metavar="N", help="the number of partitions (default: the cluster's)"
+    )
+    create.add_argument(
+        "-r", "--replicas", type=int, metavar="N", help="the replication factor (default: the cluster's)"
+    )
+    add_settings(create)
+    create.add_argument("--if-not-exists", action="store_true", help="succeed if the topic exists")
+
+    alter = add_action(actions, "alter", _run_alter, "change the settings of topics, or add partitions")
+    add_names(alter, "topic", _NAMES, count="+")
+    add_settings(alter)
+    alter.add_argument("--unset", metavar="KEY", action="append", default=[], help="reset to the default")
+    alter.add_argument("-p", "--partitions", type=int, metavar="N", help="the new number of partitions")
+
+    delete = add_action(actions, "delete", _run_delete, "delete topics with all their records", asks=True)
+    add_names(delete, "topic", _NAMES, count="+")
+    delete.add_argument("--if-exists", action="store_true", help="succeed if the topic is missing")
+
+    trim = add_action(
+        actions,
+        "trim",
+        _run_trim,
+        "delete the oldest records of topics",
+        aliases=["delete-records"],
+        asks=True,
+    )
+    add_names(trim, "topic", _NAMES, count="+")
+    trim.add_argument(
+        "--before",
+        required=True,
+        metavar="OFFSET|TIME",
+        help="delete records before an offset, before a time (2026-01-31T09:30, or 7d for a week ago), or 'end' "
+        "for all",
+    )
+    trim.add_argument(
+        "-p", "--partition", type=int, action="append", metavar="N", help="only of this partition (repeatable)"
+    )
+
+    accept = add_action(actions, "accept", _run_accept, "stop reporting that topics are less durable than the default")
+    add_names(accept, "topic", f"{_NAMES}, which also covers future topics", count="+")
+    accept.add_argument("--undo", action="store_true", help="report them again")
+
+    verify = add_action(
+        actions, "verify", _run_verify, "check that the remote segments of tiered topics exist; exit with 1 if not"
+    )
+    add_names(verify, "topic", f"{_NAMES} (default: all)", count="*")
+
+
+_LIST_COLUMNS = (Column("topic"), Column("partitions", is_number=True), Column("replicas", is_number=True))
+
+
+def _run_list(options: argparse.Namespace) -> int:
+    with client_of(options) as client:
+        topics = {topic.name: topic for topic in all_topics(client)}
+    names = [name for name in topics if options.internal or name not in COORDINATOR_TOPICS]
+    if options.names:
+        names = match_names(options.names, topics, "topic", with_internal=options.internal)
+    rows = (
+        {
+            "topic": name,
+            "partitions": len(topics[name].partitions),
+            "replicas": max((len(partition.replicas) for partition in topics[name].partitions), default=0),
+        }
+        for name in names
+    )
+    show(rows, _LIST_COLUMNS, output_format(options))
+    return OK
+
+
+_FACTS = (
+    Column("topic"),
+    Column("id"),
+    Column("records", text=count_text),
+    Column("bytes", "size", text=size_text),
+)
+_PARTITIONS = (
+    Column("partition", is_number=True),
+    Column("leader", is_number=True),
+    Column("replicas"),
+    Column("isr", "in sync"),
+    Column("start_offset", is_number=True),
+    Column("end_offset", is_number=True),
+    Column("bytes", "size", is_number=True, text=size_text),
+)
+_TIERED_FACTS = (
+    *_FACTS[:-1],
+    Column("bytes", "local size", text=size_text),
+    Column("remote_bytes", "remote size", text=size_text),
+)
+_TIERED_PARTITIONS = (
+    *_PARTITIONS[:-2],
+    Column("local_start_offset", "local start", is_number=True, drop_order=1),
+    _PARTITIONS[-2],
+    Column("bytes", "local size", is_number=True, text=size_text, drop_order=2),
+    Column("remote_bytes", "remote size", is_number=True, text=size_text),
+)
+
+
+def _run_describe(options: argparse.Namespace) -> int:
+    with client_of(options) as client:
+        rows = list(_topic_rows(client, describe_topics(client, _find_topics(client, options.names))))
+    is_tiered = any("remote_bytes" in row for row in rows)
+    facts, partitions = (_TIERED_FACTS, _TIERED_PARTITIONS) if is_tiered else (_FACTS, _PARTITIONS)
+    show_details(rows, facts, {"settings": ENTRY_COLUMNS, "partitions": partitions}, output_format(options))
+    return OK
+
+
+def _readable_settings(client: Client, topics: Collection[str]) -> dict[str, list[Entry]]:
+    """Returns the config entries of each topic. Topics whose settings the user may not read are omitted, with a
+    warning.
+    """
+    from client.configs import TOPIC, Resource, describe_configs
+
+    def describe(names: Collection[str]) -> dict[str, list[Entry]] | None:
+        try:
+            found = describe_configs(client, [Resource(TOPIC, name) for name in names])
+        except RefusedError as error:
+            if error.missing_permission is None:
+                raise
+            return None
+        return {resource.name: entries for resource, entries in found.items()}
+
+    if (readable := describe(topics)) is None:
+        singly = client.map_by_key(lambda name: describe([name]), topics)
+        readable = {name: found[name] for name, found in singly.items() if found}
+        denied = [name for name in topics if name not in readable]
+        client.warn(f"the settings of {some_of(denied)} are not shown: this user lacks describe-configs")
+    return readable
+
+
+def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
+    from client.configs import DEFAULT
+    from client.log_dirs import leader_sizes
+    from client.partial_reader import PartialReader
+    from client.tiered_storage import tiered_partitions
+    from protocol.constants import EARLIEST, LATEST
+
+    leaders = {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
+    reader = PartialReader(client)
+    first, end = (reader.offsets(dict.fromkeys(leaders, place)) for place in (EARLIEST, LATEST))
+    leaders = {key: leader for key, leader in leaders.items() if leader not in reader.failed_brokers}
+    sizes = leader_sizes(client, leaders)
+    configs = _readable_settings(client, [topic.name for topic in topics])
+    tiered_topics = {
+        name
+        for name, entries in configs.items()
+        if any(each.name == "remote.storage.enable" and each.value == "true" for each in entries)
+    }
+    tiered = tiered_partitions(client, (leader for key, leader in leaders.items() if key.topic in tiered_topics))
+
+    def remote_fields(key: TopicPartition) -> Row:
+        found = tiered.get(key)
+        return {"local_start_offset": found and found.local_start_offset, "remote_bytes": found and found.remote_bytes}
+
+    def remote_total(keys: Collection[TopicPartition]) -> Row:
+        known = [size for key in keys if key in tiered and (size := tiered[key].remote_bytes) is not None]
+        return {"remote_bytes": sum(known) if len(known) == len(keys) else None}
+
+    def partition_row(topic: str, each: Partition) -> Row:
+        key = TopicPartition(topic, each.number)
+        return {
+            "partition": each.number,
+            "leader": each.leader,
+            "replicas": each.replicas,
+            "isr": each.isr,
+            "start_offset": first[key].offset if key in first else None,
+            "end_offset": end[key].offset if key in end else None,
+            "bytes": sizes.get(key),
+            **(remote_fields(key) if topic in tiered_topics else {}),
+        }
+
+    for topic in topics:
+        keys = [TopicPartition(topic.name, each.number) for each in topic.partitions]
+        own = [entry for entry in configs.get(topic.name, ()) if entry.config_source != DEFAULT]
+        is_known = all(key in first and key in end for key in keys)
+        yield {
+            "topic": topic.name,
+            "id": None if topic.id == ZERO_UUID else uuid_to_string(topic.id),
+            "records": sum(end[key].offset - first[key].offset for key in keys) if is_known else None,
+            "bytes": sum(sizes.get(key, 0) for key in keys) if is_known else None,
+            **(remote_total(keys) if topic.name in tiered_topics else {}),
+            "settings": entry_rows(own) if topic.name in configs else None,
+            "partitions": [partition_row(topic.name, each) for each in topic.partitions],
+        }
+
+
+def _run_create(options: argparse.Namespace) -> int:
+    partitions = CLUSTER_DEFAULT if options.partitions is None else options.partitions
+    replicas = CLUSTER_DEFAULT if options.replicas is None else options.replicas
+    for name, count in (("--partitions", options.partitions), ("--replicas", options.replicas)):
+        if count is not None and count < 1:
+            usage_error(options, f"{name} {count}: it must be at least 1")
+    settings = dict(options.settings)
+    attempts = Attempts()
+    with client_of(options) as client:
+
+        def create(name: str) -> list[Row]:
+            is_new = True
+            try:
+                with config_error_hints("topic", settings):
+                    _, given = create_topic(client, NewTopic(name, partitions, replicas, configs=settings))
+                if 0 < replicas < given:
+                    warn(f"{name} has {given} replicas, which is the cluster's minimum for this user")
+            except RefusedError as error:
+                if error.code != ErrorCode.TOPIC_ALREADY_EXISTS or not options.if_not_exists:
+                    raise
+                is_new = False
+                if settings or options.partitions or options.replicas:
+                    warn(f"{name} exists, and keeps its partitions, replicas and settings")
+            return [{"topic": name, "result": "created" if is_new else "exists already"}]
+
+        rows = attempts.run_each(client, create, dict.fromkeys(options.names))
+    show(rows, (Column("topic"), Column("result")), output_format(options))
+    return attempts.code
+
+
+def _run_alter(options: argparse.Namespace) -> int:
+    from admin.ineffective_settings import find_ineffective_changes
+    from admin.topic_changes import check_added_partitions, check_compaction
+    from client.configs import TOPIC, Resource, alter_configs
+
+    settings = dict(options.settings)
+    if not (settings or options.unset or options.partitions is not None):
+        usage_error(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
+    attempts = Attempts()
+    with client_of(options) as client:
+        names = _find_topics(client, options.names)
+        at_risk = check_added_partitions(client, _list_new_partitions(client, names, options.partitions))
+
+        def alter(name: str) -> list[Row]:
+            if settings or options.unset:
+                resource = Resource(TOPIC, name)
+                problems = find_ineffective_changes(client, "topic", resource, settings, options.unset)
+                problems += check_compaction(client, name, settings)
+                with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
+                    alter_configs(client, resource, settings, options.unset)
+                warn(*problems)
+            if options.partitions is not None:
+                warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))
+                add_partitions(client, {name: options.partitions})
+            return [{"topic": name, "result": "changed"}]
+
+        rows = attempts.run_each(client, alter, names)
+    show(rows, (Column("topic"), Column("result")), output_format(options))
+    return attempts.code
+
+
+def _list_new_partitions(client: Client, names: Collection[str], count: int | None) -> dict[str, range]:
+    """Returns, by topic name, the partition numbers that would be added if the topic grew to `count` partitions."""
+    if count is None:
+        return {}
+    topics = [each for each in all_topics(client) if each.name in names]
+    return {each.name: new for each in topics if (new := range(len(each.partitions), count))}
+
+
+def _run_delete(options: argparse.Namespace) -> int:
+    attempts = Attempts()
+    with client_of(options) as client:
+        names = _find_topics(client, options.names, if_exists=options.if_exists)
+        _warn_of_internal(names)
+        if names and not options.yes:
+            confirm(
+                f"Delete {describe_names(names, 'topic')} with {_record_count_text(client, names)}?", is_agreed=False
+            )
+
+        def delete(name: str) -> list[Row]:
+            delete_topics(client, [name])
+            return [{"topic": name, "result": "deleted"}]
+
+        rows = attempts.run_each(client, delete, names)
+    show(rows, (Column("topic"), Column("result")), output_format(options))
+    if not names:
+        note("Nothing was deleted: there is no such topic.", output_format(options))
+    return attempts.code
+
+
+def _warn_of_internal(names: Sequence[str]) -> None:
+    for name in names:
+        if topic := INTERNAL_TOPICS.get(name):
+            warn(f"{name} is the internal topic of {topic.users}. {topic.loss}")
+
+
+def _record_count_text(client: Client, names: Sequence[str]) -> str:
+    """Returns the total number of records in the topics, as a text such as `120 records`.
+
+    The number is computed from offsets, so it is too high for compacted topics.
+    """
+    from client.offsets import leaders, list_offsets
+    from protocol.constants import EARLIEST, LATEST
+
+    partitions = leaders(client, names)
+    first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
+    end = list_offsets(client, dict.fromkeys(partitions, LATEST))
+    count = sum(end[each].offset - first[each].offset for each in end if each in first)
+    unknown = len(partitions) - len(end)
+    more = f", and those of {pluralize(unknown, 'partition')} without a leader" if unknown else ""
+    return f"{pluralize(count, 'record')}{more}"
+
+
+END = "end"
+_TRIM_COLUMNS = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("deleted", "records deleted", is_number=True),
+    Column("start_offset", is_number=True),
+)
+
+
+def _run_trim(options: argparse.Namespace) -> int:
+    from admin.offsets import CANNOT_TRIM_COMPACTED
+    from client.offsets import list_offsets
+    from client.records import delete_records
+    from protocol.constants import EARLIEST, LATEST
+
+    before = _parse_before(options)
+    attempts = Attempts()
+    with client_of(options) as client:
+        names = _find_topics(client, options.names)
+        partitions = _partitions_to_trim(client, names, options.partition)
+        first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
+        ends = list_offsets(client, dict.fromkeys(partitions, LATEST))
+        leaderless = sorted(set(partitions) - set(ends))
+        if leaderless:
+            raise ClientError(
+                f"{describe_names(list(map(str, leaderless)), 'partition')} without a leader: nothing was deleted"
+            )
+        targets = _new_start_offsets(client, before, {partition: end.offset for partition, end in ends.items()})
+        wanted = {each: offset for each, offset in targets.items() if offset > first[each].offset}
+        count = sum(offset - first[each].offset for each, offset in wanted.items())
+        if wanted:
+            _warn_of_internal(names)
+            confirm(f"Delete {pluralize(count, 'record')} of {describe_names(names, 'topic')}?", options.yes)
+        begins, refused = delete_records(client, wanted) if wanted else ({}, {})
+    for partition, error in refused.items():
+        is_compacted = error.code == ErrorCode.POLICY_VIOLATION
+        attempts.fail(str(partition), RefusedError(error.code, CANNOT_TRIM_COMPACTED) if is_compacted else error)
+    rows = [
+        {
+            "topic": each.topic,
+            "partition": each.partition,
+            "deleted": max(begins.get(each, 0) - first[each].offset, 0),
+            "start_offset": begins.get(each, first[each].offset),
+        }
+        for each in partitions
+        if each not in refused
+    ]
+    show(rows, _TRIM_COLUMNS, output_format(options))
+    return attempts.code
+
+
+class _Timestamp(int):
+    """A timestamp in milliseconds since 1970. The class distinguishes timestamps from offsets, which are plain ints."""
+
+
+def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
+    """Returns the offset or timestamp before which records are to be deleted, or None to delete all records."""
+    text: str = options.before.strip()
+    if text == END:
+        return None
+    if text.isascii() and text.isdecimal():
+        return int(text)
+    try:
+        return _Timestamp(parse_timestamp(text))
+    except argparse.ArgumentTypeError as error:
+        usage_error(options, f"--before: {error}; or as an offset, or '{END}'")
+
+
+def _partitions_to_trim(
+    client: Client, names: Collection[str], numbers: Collection[int] | None
+) -> list[TopicPartition]:
+    from client.offsets import leaders
+
+    there = leaders(client, names)
+    if numbers is None:
+        return sorted(there)
+    wanted = [TopicPartition(name, number) for name in names for number in sorted(set(numbers))]
+    for partition in wanted:
+        if partition not in there:
+            count = sum(each.topic == partition.topic for each in there)
+            raise ClientError(f"{partition.topic} has no partition {partition.partition}: they are 0 to {count - 1}")
+    return wanted
+
+
+def _new_start_offsets(
+    client: Client, before: int | _Timestamp | None, ends: dict[TopicPartition, int]
+) -> dict[TopicPartition, int]:
+    from client.offsets import UNKNOWN, list_offsets
+
+    if before is None:
+        return ends
+    if isinstance(before, _Timestamp):
+        found = list_offsets(client, dict.fromkeys(ends, int(before)))
+        # If no record is that recent, all are deleted.
+        return {each: ends[each] if found[each].offset == UNKNOWN else found[each].offset for each in found}
+    return {each: min(before, end) for each, end in ends.items()}
+
+
+def _run_accept(options: argparse.Namespace) -> int:
+    from commands.client.topic_accept import accept_topics
+
+    return accept_topics(options)
+
+
+def _run_verify(options: argparse.Namespace) -> int:
+    from commands.client.topic_verify import verify_topics
+
+    with client_of(options) as client:
+        return verify_topics(client, _find_topics(client, options.names), options)
+
+
+def _find_topics(client: Client, wanted: Sequence[str], *, if_exists: bool = False) -> list[str]:
+    """Returns the topics that match the names and patterns in `wanted`. If `wanted` is empty, returns all topics except
+    the internal ones.
+
+    Raises UnknownNameError for a missing topic, unless `if_exists` is set.
+    """
+    known = topic_names(client)
+    if if_exists:
+        wanted = [name for name in wanted if name in known or is_pattern(name)]
+        if not wanted:
+            return []
+    return match_names(wanted, known, "topic") if wanted else [name for name in known if name not in COORDINATOR_TOPICS]

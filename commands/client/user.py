@@ -1,0 +1,137 @@
+"""`barnabas user`: SCRAM users. Passwords are never taken from the command line, where others could see them."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
+
+from client.advice import command
+from client.errors import ClientError
+from client.name_matching import match_names
+from commands.client.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
+from commands.client.attempts import Attempts
+from commands.terminal.questions import confirm, describe_names
+from commands.terminal.rows import Column, show, warn
+from common.exits import OK
+
+if TYPE_CHECKING:
+    from client.client import Client
+
+_MECHANISMS: Final = ("SCRAM-SHA-256", "SCRAM-SHA-512")
+_RESULTS: Final = (Column("user"), Column("result"))
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    actions = add_actions(parser)
+    listing = add_action(actions, "list", list_users, "list users and their SCRAM mechanisms")
+    add_names(listing, "user", "a name, or a pattern (default: all)", count="*")
+
+    create = add_action(actions, "create", create_user, "create a user with a password")
+    create.add_argument("--mechanism", type=str.upper, choices=_MECHANISMS, help="the mechanism (default: both)")
+    password = add_action(actions, "password", change_password, "change a user's password")
+    for each in (create, password):
+        each.add_argument("name", metavar="USER", help="the name")
+        each.add_argument(
+            "--password-file",
+            metavar="FILE",
+            help="a file with the password in its first line; default: a prompt, or standard input",
+        )
+        each.add_argument("--iterations", type=int, metavar="N", help="the number of hash iterations: 4096 to 16384")
+
+    delete = add_action(actions, "delete", delete_users, "delete users", asks=True)
+    add_names(delete, "user", "a name, or a pattern", count="+")
+
+
+def list_users(options: argparse.Namespace) -> int:
+    from client.users import describe_passwords
+
+    with client_of(options) as client:
+        users = describe_passwords(client)
+    rows = ({"user": name, "mechanisms": sorted(users[name])} for name in match_names(options.names, users, "user"))
+    show(rows, (Column("user"), Column("mechanisms")), output_format(options))
+    return OK
+
+
+def create_user(options: argparse.Namespace) -> int:
+    from client.users import describe_passwords
+
+    with client_of(options) as client:
+        if options.name in describe_passwords(client, [options.name]):
+            change = command("user", "password", names=[options.name])
+            raise ClientError(f"User {options.name} already exists: `{change}` changes its password")
+        _set_password(client, options, [options.mechanism] if options.mechanism else _MECHANISMS)
+    show([{"user": options.name, "result": "created"}], _RESULTS, output_format(options))
+    if options.name.startswith("User:"):
+        warn(f"the prefix is part of this user's name, so the ACLs of the principal {options.name} do not apply to it")
+    return OK
+
+
+def change_password(options: argparse.Namespace) -> int:
+    from admin.revocation import check_not_built_in, describe_open_sessions
+    from client.users import describe_passwords
+
+    with client_of(options) as client:
+        users = describe_passwords(client)
+        (name,) = match_names([options.name], users, "user")
+        check_not_built_in(client, name)
+        warn(*describe_open_sessions(client))
+        _set_password(client, options, sorted(users[name]))
+    show([{"user": name, "result": "has a new password"}], _RESULTS, output_format(options))
+    return OK
+
+
+def delete_users(options: argparse.Namespace) -> int:
+    from admin.revocation import check_not_built_in, describe_open_sessions
+    from client.users import alter_passwords, describe_passwords
+    from protocol.sasl.scram import MECHANISMS
+
+    attempts = Attempts()
+    with client_of(options) as client:
+        users = describe_passwords(client)
+        names = match_names(options.names, users, "user")
+        confirm(f"Delete {describe_names(names, 'user')}?", options.yes)
+        warn(*describe_open_sessions(client))
+
+        def delete(name: str) -> list[dict[str, str]]:
+            check_not_built_in(client, name)
+            for each in sorted(users[name]):
+                alter_passwords(client, name, {}, [MECHANISMS[each]])
+            return [{"user": name, "result": "deleted"}]
+
+        rows = attempts.run_each(client, delete, names)
+    show(rows, _RESULTS, output_format(options))
+    return attempts.code
+
+
+def _set_password(client: Client, options: argparse.Namespace, mechanisms: Iterable[str]) -> None:
+    from client.users import NewPassword, alter_passwords
+    from protocol.sasl.scram import MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
+
+    iterations = MIN_ITERATIONS if options.iterations is None else options.iterations
+    if not MIN_ITERATIONS <= iterations <= MAX_ITERATIONS:
+        usage_error(options, f"--iterations {iterations}: it must be {MIN_ITERATIONS} to {MAX_ITERATIONS}")
+    new = NewPassword(_password(options.password_file, options.name), iterations)
+    for each in mechanisms:  # A request may change only one credential per user.
+        alter_passwords(client, options.name, {MECHANISMS[each]: new})
+
+
+def _password(file: str | None, user: str) -> str:
+    """Reads a password from a file, the terminal or a pipe. Raises ClientError if that fails."""
+    from commands.secret_files import parse_password, read_password
+
+    if file is not None:
+        password = read_password(file)
+    elif sys.stdin.isatty():
+        from getpass import getpass
+
+        from commands.terminal.keys import preserve_terminal_mode
+
+        with preserve_terminal_mode(sys.stdin.fileno()):
+            password = getpass(f"New password of {user}: ")
+            if getpass("Once more: ") != password:
+                raise ClientError("The passwords do not match. Nothing was changed.")
+    else:
+        password = parse_password(sys.stdin.readline(), "standard input")
+    return password
