@@ -13,7 +13,7 @@ from client.acls import EVERYTHING, Entry, Pattern, create_acls, delete_acls, de
 from client.advice import command
 from client.client import Client
 from client.errors import ClientError
-from commands.client.arguments import add_action, add_actions, client_of, output_format, usage_error
+from commands.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from client.errors import ClientError, with_remedy
-from commands.client.arguments import add_cluster, add_common, add_yes, client_of, output_format, usage_error
+from commands.arguments import add_cluster, add_common, add_yes, client_of, output_format, usage_error
 from commands.schemas.locator import add_registry, named_url, open_registry
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, note, show, warn

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from client.errors import ClientError
-from commands.client.arguments import add_common, output_format
+from commands.arguments import add_common, output_format
 from commands.client.doctor import add_nodes, gather, settings_for
 from commands.terminal.rows import Column, show
 from common.escaping import escape

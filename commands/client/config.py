@@ -12,7 +12,7 @@ from admin.topic_changes import check_compaction
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.name_matching import is_pattern, match_names, unknown_name_error
-from commands.client.arguments import add_action, add_actions, add_names, client_of, output_format
+from commands.arguments import add_action, add_actions, add_names, client_of, output_format
 from commands.client.attempts import Attempts
 from commands.client.names import names_in
 from commands.client.settings import ENTRY_COLUMNS, entry_rows, key_value

@@ -13,7 +13,7 @@ from client.addresses import Address, parse_addresses
 from client.errors import ClientError
 from client.schemas.access import access_of
 from client.settings import Settings, settings_of
-from commands.client.arguments import add_cluster, bootstrap_of, target_of
+from commands.arguments import add_cluster, bootstrap_of, target_of
 from commands.connecting.connection import client_properties
 from commands.secret_files import read_password
 from config.definition import problem_with_url_path

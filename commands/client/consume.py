@@ -20,7 +20,7 @@ from admin.offsets import END, HELP, START, OffsetSpecKind, is_reversed, parse_o
 from client.advice import command
 from client.offsets import leaders
 from client.topics import topic_names
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.records.file_options import add_output, check_file_options
 from commands.records.options import CSV, JSON, add_client, client_settings, record_format
 from commands.records.printer import Print, printer, table_printer

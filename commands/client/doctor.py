@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from commands.client.arguments import add_common, bootstrap_of, output_format, target_of, usage_error
+from commands.arguments import add_common, bootstrap_of, output_format, target_of, usage_error
 from commands.terminal.rows import OutputMode, note
 from common.escaping import escape
 from common.exits import FAILED, OK

@@ -26,7 +26,7 @@ from admin.watch.outbox import Delivery, Outbox
 from admin.watch.receivers import DeliveryError, HttpReceiver, run_command
 from admin.watch.tracker import ProblemTracker
 from client.errors import ClientError
-from commands.client.arguments import bootstrap_of, output_format, usage_error
+from commands.arguments import bootstrap_of, output_format, usage_error
 from commands.secret_files import read_urls
 from commands.terminal.rows import OutputMode
 from common.escaping import escape, escape_lines

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from commands.client.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
+from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.doctor import add_nodes
 from commands.terminal.rows import OutputMode
 from common.escaping import escape

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from client.addresses import PORT_MAX, Address
 from client.errors import ClientError
-from commands.client.arguments import add_cluster, bootstrap_of, target_of
+from commands.arguments import add_cluster, bootstrap_of, target_of
 from commands.connecting.connection import client_properties, key_values, read_properties
 from commands.connecting.target import BOOTSTRAP
 from config.java_options import VARIABLE, client_java_options

@@ -23,7 +23,7 @@ from client.name_matching import UnknownNameError, did_you_mean, is_pattern, mat
 from client.offsets import Offsets, leaders, within_log
 from client.partial_reader import PartialReader
 from client.time_lag import describe_time_lag
-from commands.client.arguments import add_action, add_actions, client_of, output_format, wanted_states
+from commands.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.client.attempts import Attempts
 from commands.client.group_progress import PROGRESS_COLUMNS, progress_fields
 from commands.client.partitions import partitions_in

@@ -21,7 +21,7 @@ from typing import Final
 from admin.dead_letters.letters import DeadLetterQueue
 from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites, other_readers
 from client.producer import Producer
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, show
 from common.escaping import escape

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from client.advice import advising_for
 from client.errors import ClientError, UnreachableError, with_remedy
 from client.name_matching import NONE, UnknownNameError
+from commands.arguments import Run, target_of
 from commands.client import COMMANDS
-from commands.client.arguments import Run, target_of
 from commands.connecting.caller import detect_caller
 from commands.connecting.target import Target
 from commands.examples import CommandParser

@@ -12,7 +12,7 @@ from client.addresses import parse_addresses
 from client.client import Client
 from client.errors import ClientError
 from client.settings import Settings, settings_of
-from commands.client.arguments import bootstrap_of, target_of
+from commands.arguments import bootstrap_of, target_of
 from commands.connecting.connection import client_properties
 
 _TIMEOUT_S: Final = 1.0

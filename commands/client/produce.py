@@ -16,7 +16,7 @@ from client.advice import command
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.topics import CREATION_S, partitions_to_write
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.kafka.stoppable_input import StoppableInput
 from commands.records.delivery_report import COLUMNS, DeliveryReport
 from commands.records.expiry_warning import ExpiryWarning

@@ -11,7 +11,7 @@ from typing import Final
 from client.addresses import parse_addresses
 from client.errors import ClientError
 from client.settings import REGISTRY_URL, Settings, with_timeouts
-from commands.client.arguments import Run, add_output_mode, output_format
+from commands.arguments import Run, add_output_mode, output_format
 from commands.connecting import profiles
 from commands.connecting.connection import node_file, read_properties
 from commands.connecting.library_settings import check_numbers

@@ -19,7 +19,7 @@ from admin.quotas import (
     without_principal_type,
 )
 from client.errors import ClientError
-from commands.client.arguments import add_action, add_actions, client_of, output_format, usage_error
+from commands.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.terminal.rows import Column, Row, show, warn
 from common.exits import OK
 

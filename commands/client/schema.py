@@ -14,7 +14,7 @@ from client.errors import ClientError
 from client.name_matching import did_you_mean, is_pattern, match_names
 from client.schemas.errors import RegistryRefusedError, UnusableSchemaError
 from client.schemas.registry import LATEST, PROTOBUF, Definition, Reference, Registry
-from commands.client.arguments import Actions, Run, add_action, add_actions, add_names, output_format, usage_error
+from commands.arguments import Actions, Run, add_action, add_actions, add_names, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.schemas.files import read_schema
 from commands.schemas.imports import ImportRegistrar, require_references

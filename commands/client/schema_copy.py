@@ -12,7 +12,7 @@ from typing import Final
 from client.errors import ClientError
 from client.schemas.access import access_of
 from client.schemas.registry import Registry
-from commands.client.arguments import output_format
+from commands.arguments import output_format
 from commands.connecting.connection import client_properties
 from commands.schemas.copying import IMPORT, SchemaCopy
 from commands.schemas.locator import open_registry, with_remedy

@@ -8,7 +8,7 @@ from importlib.util import find_spec
 from typing import Final
 
 from client.errors import ClientError
-from commands.client.arguments import add_common
+from commands.arguments import add_common
 from commands.records.formulas import add_escape_option
 from commands.schemas.locator import add_registry
 from common.packages import install_command

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from commands.client.arguments import CONTACT_TIMEOUT_S, add_common, client_of, output_format
+from commands.arguments import CONTACT_TIMEOUT_S, add_common, client_of, output_format
 from commands.terminal.rows import Column, OutputMode
 from common.escaping import escape
 from common.exits import OK

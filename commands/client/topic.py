@@ -22,7 +22,7 @@ from client.topics import (
     describe_topics,
     topic_names,
 )
-from commands.client.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
+from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.questions import confirm, describe_names

@@ -13,7 +13,7 @@ from client.client import Client
 from client.configs import APPEND, BROKER, SUBTRACT, Resource, alter_configs, describe_configs
 from client.name_matching import is_pattern, match_names, unknown_name_error
 from client.topics import topic_names
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.rows import Column, show
 from common.exits import OK
 from config.durability_keys import ACCEPTED_TOPICS

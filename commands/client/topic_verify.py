@@ -10,7 +10,7 @@ from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError
 from client.tiered_storage import verify_remote_segments
 from client.topics import describe_topics
-from commands.client.arguments import output_format
+from commands.arguments import output_format
 from commands.terminal.rows import Column, Row, note, show
 from common.exits import FAILED, OK
 from common.quantities import pluralize

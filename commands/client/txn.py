@@ -23,7 +23,7 @@ from client.transactions import (
     find_transactions,
     list_transactions,
 )
-from commands.client.arguments import add_action, add_actions, client_of, output_format, wanted_states
+from commands.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.client.partitions import partitions_in
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show, show_details

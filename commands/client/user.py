@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from client.advice import command
 from client.errors import ClientError
 from client.name_matching import match_names
-from commands.client.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
+from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, show, warn

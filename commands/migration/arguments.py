@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Final
 
-from commands.client.arguments import add_common
+from commands.arguments import add_common
 from commands.client.main import run_parsed
 from commands.terminal.stdio import prepare
 

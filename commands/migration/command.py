@@ -9,19 +9,19 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
+from admin.migration.check_step import check, count_uncopied, review
+from admin.migration.cluster import Cluster
+from admin.migration.copy_step import copy_topics
+from admin.migration.destination import Destination
+from admin.migration.finish_step import finish, read_source_groups, warn_of_retention
+from admin.migration.inventory import take_inventory
+from admin.migration.migration import Migration
+from admin.migration.plan import Action, TopicPlan, select_topics
 from client.errors import ClientError
 from client.settings import Settings
-from commands.client.arguments import CONTACT_TIMEOUT_S, client_of, output_format, usage_error
+from commands.arguments import CONTACT_TIMEOUT_S, client_of, output_format, usage_error
 from commands.connecting.connection import open_client
 from commands.connecting.target import with_default_port
-from commands.migration.check_step import check, count_uncopied, review
-from commands.migration.cluster import Cluster
-from commands.migration.copy_step import copy_topics
-from commands.migration.destination import Destination
-from commands.migration.finish_step import finish, read_source_groups, warn_of_retention
-from commands.migration.inventory import take_inventory
-from commands.migration.migration import Migration
-from commands.migration.plan import Action, TopicPlan, select_topics
 from commands.terminal.progress import is_watched, progress
 from commands.terminal.rows import Column, OutputFormat, Row, note, show
 from common.escaping import escape_lines

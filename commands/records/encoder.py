@@ -15,7 +15,7 @@ from client.schemas.errors import InvalidJsonError, SerializationError
 from client.schemas.registry import Registry
 from client.schemas.serde import Serde, Target
 from client.schemas.wire import Headers, Source
-from commands.client.arguments import usage_error
+from commands.arguments import usage_error
 from commands.schemas.files import read_schema
 from commands.schemas.locator import open_registry
 from commands.schemas.subjects import prefix_errors, register, version_of

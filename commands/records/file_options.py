@@ -7,7 +7,7 @@ import codecs
 from datetime import UTC, tzinfo
 from typing import Final
 
-from commands.client.arguments import usage_error
+from commands.arguments import usage_error
 from commands.records.formulas import add_escape_option
 from commands.records.options import CSV, JSON_VALUES
 

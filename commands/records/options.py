@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from client.errors import ClientError
-from commands.client.arguments import add_common, bootstrap_of
+from commands.arguments import add_common, bootstrap_of
 from commands.connecting.connection import client_properties, key_values
 from commands.connecting.library_settings import has_counterpart, is_of_java
 from commands.connecting.librdkafka import translate_properties

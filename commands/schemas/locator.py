@@ -11,7 +11,7 @@ from client.addresses import Address, parse_addresses
 from client.advice import start_advice
 from client.errors import ClientError
 from client.settings import REGISTRY_URL, Settings
-from commands.client.arguments import bootstrap_of, client_of, target_of
+from commands.arguments import bootstrap_of, client_of, target_of
 from commands.connecting.target import DEFAULT_BOOTSTRAP, DEFAULT_PORT, SCHEMA_REGISTRY
 from config.services import DRY_RUN_HEADER, REGISTRY
 

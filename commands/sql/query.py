@@ -21,7 +21,7 @@ from client.name_matching import did_you_mean
 from client.schemas.decoder import LenientDecoder
 from client.schemas.serde import Serde
 from client.topics import topic_names
-from commands.client.arguments import client_of
+from commands.arguments import client_of
 from commands.records.formulas import FormulaGuard
 from commands.schemas.locator import registry_of
 from commands.sql.columns import TypeOptions

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from commands.arguments import add_common, add_template
 from commands.client import COMMANDS
-from commands.client.arguments import add_common, add_template
 from commands.client.main import build_parser
 from commands.command_groups import grouped
 from commands.examples import examples

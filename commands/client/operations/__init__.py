@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 
-from commands.client.arguments import Actions, add_action, add_actions, add_names
+from commands.arguments import Actions, add_action, add_actions, add_names
 from commands.client.operations.balance_options import add_balance_actions, parse_ids
 from common.quantities import parse_duration, parse_size
 

@@ -13,7 +13,7 @@ from admin.vote_advice import describe_new_vote
 from admin.votes import VoterStatus, give_vote, votes_of
 from client.broker_hosts import ask_hosts
 from client.errors import ClientError
-from commands.client.arguments import output_format
+from commands.arguments import output_format
 from commands.client.operations.votes import COLUMNS, client_of_quorum, is_generated, row
 from commands.connecting.connection import node_file
 from commands.terminal.questions import confirm

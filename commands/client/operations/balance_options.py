@@ -6,7 +6,7 @@ import argparse
 import re
 from typing import Final
 
-from commands.client.arguments import Actions, Run, add_action
+from commands.arguments import Actions, Run, add_action
 from common.quantities import parse_duration, parse_size
 
 RATE_MIN: Final = 10_000

@@ -23,7 +23,7 @@ from client.availability.rules import (
 from client.client import Client
 from client.errors import UnreachableError
 from client.name_matching import unknown_name_error
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.rows import OutputMode, show
 from common.escaping import escape, escape_lines
 from common.exits import FAILED, OK

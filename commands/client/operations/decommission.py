@@ -25,7 +25,7 @@ from client.configs import BROKER, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError
 from client.name_matching import unknown_name_error
 from client.reassignments import reassign
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.client.operations.monitor import new_executor, say
 from commands.client.operations.plan_output import describe_moves, show_plan

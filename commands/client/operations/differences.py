@@ -16,7 +16,7 @@ from admin.replica_sides import ENDING_ADVICE, Reports, describe_brokers, descri
 from client.client import Client
 from client.errors import ClientError
 from client.replica_differences import ReportedDifferences, describe_differences, read_replica
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.client.partitions import partitions_in
 from commands.terminal.rows import Column, Row, cell_text, note, show, warn

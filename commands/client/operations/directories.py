@@ -7,7 +7,7 @@ import argparse
 from client.cluster import brokers
 from client.errors import UnreachableError, name_of
 from client.log_dirs import describe_log_dirs
-from commands.client.arguments import client_of, output_format
+from commands.arguments import client_of, output_format
 from commands.client.attempts import Attempts
 from commands.client.operations.nodes import known_brokers
 from commands.terminal.rows import Column, show

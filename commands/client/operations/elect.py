@@ -10,7 +10,7 @@ from client.elections import PREFERRED, UNCLEAN, elect_leaders, find_led_by_othe
 from client.errors import UnreachableError
 from client.offsets import leaders
 from client.topics import Partition, all_topics
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.client.partitions import partitions_in
 from commands.terminal.questions import confirm, describe_names

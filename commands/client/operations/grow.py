@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from commands.client.arguments import client_of
+from commands.arguments import client_of
 from commands.client.operations.monitor import wait
 from commands.setup.grow import grow
 from commands.setup.installation import Installation

@@ -23,7 +23,7 @@ from client.errors import NodeTlsError, RefusedError, UnreachableError
 from client.log_dirs import Directory, describe_log_dirs
 from client.offsets import unusable_logs
 from client.topics import Topic, all_topics, find_hidden_topics
-from commands.client.arguments import client_of, output_format
+from commands.arguments import client_of, output_format
 from commands.terminal.rows import OutputMode, Row, show
 from common.escaping import escape
 from common.exits import FAILED, OK

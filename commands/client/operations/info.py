@@ -11,7 +11,7 @@ from client.client import Client
 from client.cluster import Broker, Quorum, brokers, describe_quorum
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.features import describe_features
-from commands.client.arguments import client_of, output_format
+from commands.arguments import client_of, output_format
 from commands.terminal.rows import Column, Row, show_details
 from common.exits import OK
 from common.quantities import duration_text

@@ -32,7 +32,7 @@ from client.errors import ClientError
 from client.name_matching import unknown_name_error
 from client.reassignments import reassignments
 from client.replica_differences import ReportedDifferences, call_recopy, describe_differences
-from commands.client.arguments import client_of, output_format
+from commands.arguments import client_of, output_format
 from commands.client.attempts import Attempts
 from commands.client.operations.differences import select_ending, select_reports
 from commands.client.operations.replica_copies import (

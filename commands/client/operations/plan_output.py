@@ -10,7 +10,7 @@ from admin.balance import throttle
 from admin.balance.executor import retry
 from admin.balance.layout import Layout, Load, Move, Moves, apply_moves, broker_loads, directory_loads
 from client.client import Client
-from commands.client.arguments import output_format
+from commands.arguments import output_format
 from commands.client.operations.monitor import say
 from commands.terminal.rows import Column, OutputMode, Row, show
 from common.listing import some_of

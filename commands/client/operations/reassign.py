@@ -23,7 +23,7 @@ from client.log_dirs import Directory, describe_log_dirs
 from client.name_matching import match_names
 from client.reassignments import Reassignment, reassign, reassignments
 from client.topics import Topic, all_topics
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.client.operations.monitor import wait
 from commands.client.operations.nodes import known_brokers

@@ -17,7 +17,7 @@ from client.advice import command
 from client.client import Client
 from client.errors import UnreachableError
 from client.name_matching import unknown_name_error
-from commands.client.arguments import client_of, usage_error
+from commands.arguments import client_of, usage_error
 from commands.client.attempts import Attempts
 from commands.client.operations.monitor import new_executor, say
 from commands.client.operations.plan_output import describe_moves, show_plan

@@ -7,7 +7,7 @@ import argparse
 from admin.votes import remove_vote, votes_of
 from client.errors import ClientError
 from client.name_matching import unknown_name_error
-from commands.client.arguments import output_format
+from commands.arguments import output_format
 from commands.client.operations.votes import (
     AUTO_JOIN,
     COLUMNS,

@@ -12,7 +12,7 @@ from client.client import Client
 from client.cluster import brokers
 from client.errors import ClientError
 from client.name_matching import unknown_name_error
-from commands.client.arguments import client_of, output_format, usage_error
+from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.progress import is_watched, progress
 from commands.terminal.rows import Column, Row, note, show
 from common.exits import FAILED, OK

@@ -11,7 +11,7 @@ from client.client import Client
 from client.cluster import describe_quorum, unregister_broker, unregister_controller
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.topics import Partition, all_topics
-from commands.client.arguments import client_of, output_format
+from commands.arguments import client_of, output_format
 from commands.client.operations.monitor import say
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, show

@@ -10,7 +10,7 @@ from client.client import Client
 from client.errors import ClientError
 from client.features import Feature, describe_features, upgrade_features
 from client.name_matching import unknown_name_error
-from commands.client.arguments import client_of, output_format
+from commands.arguments import client_of, output_format
 from commands.client.attempts import Attempts
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, note, show

@@ -14,7 +14,7 @@ from client.cluster import describe_quorum
 from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError
 from client.settings import Settings
-from commands.client.arguments import CONTACT_TIMEOUT_S, client_of, target_of
+from commands.arguments import CONTACT_TIMEOUT_S, client_of, target_of
 from commands.connecting.connection import node_file, open_client
 from commands.terminal.rows import Column, Row
 from config.single_node import CLUSTER_ID_KEY

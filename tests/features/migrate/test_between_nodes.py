@@ -5,11 +5,11 @@ import json
 import pytest
 import yaml
 
+from admin.migration import activity
 from client.addresses import parse_addresses
 from client.client import Client
 from client.share_consumer import ShareConsumer
 from client.share_groups import alter_start_offsets
-from commands.migration import activity
 from config.migration import SOURCE_KEY
 from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches

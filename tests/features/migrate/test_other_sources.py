@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.migration import activity
+from admin.migration import activity
 from tests.faults.client_events.libraries import GO_FLAGS, build_program
 from tests.features.migrate.applications import CODECS, commit, read_commits, read_details, write_transactions
 from tests.features.zookeeper.clusters import OldCluster

@@ -2,7 +2,7 @@
 
 import pytest
 
-from commands.migration import activity
+from admin.migration import activity
 from tests.features.migrate.applications import read_commits, read_details
 from tests.features.upgrades.migrated_copies import ARCHIVE, FINISHED, PROPERTIES, SIDES, UNFINISHED
 from tests.support.archives import unpack

@@ -10,7 +10,7 @@ import pytest
 from client.addresses import Address
 from client.errors import ClientError
 from client.schemas.access import access_of
-from commands.client.arguments import target_of
+from commands.arguments import target_of
 from commands.client.main import build_parser, main
 from commands.connecting import profiles, target
 from commands.connecting.connection import read_properties

@@ -35,8 +35,8 @@ class MigrationCluster(PowerCluster):
 
         with (
             patch("commands.migration.command.open_client", self.source.new_client),
-            patch("commands.migration.migration.Migration.read_clock_ms", staticmethod(self.clock.wall_ms)),
-            patch("commands.migration.copier.run_in_parallel", lambda jobs: [job() for job in jobs]),
+            patch("admin.migration.migration.Migration.read_clock_ms", staticmethod(self.clock.wall_ms)),
+            patch("admin.migration.copier.run_in_parallel", lambda jobs: [job() for job in jobs]),
             patch.object(Client, "ask_at", ask_unless_killed),
         ):
             try:

@@ -129,7 +129,7 @@ def test_a_copy_follows_a_start_that_has_overtaken_it_even_if_it_is_killed(clust
         log = add_orders(cluster)
         await cluster.succeed()
         fill(cluster, log).expire(45)
-        with patch("commands.migration.copier.CopyAppend", without_start):
+        with patch("admin.migration.copier.CopyAppend", without_start):
             assert await cluster.migrate() is None
         assert (cluster.leader_log("orders").log_start_offset, cluster.leader_log("orders").log_end_offset) == (0, 45)
         await cluster.succeed()
@@ -157,7 +157,7 @@ def test_a_missed_tombstone_does_not_bring_its_key_back(cluster):
         await asyncio.sleep(30)
         log.compact(cluster.clock.wall_ms())
         await cluster.succeed("--check")
-        with patch("commands.migration.checker.KEYS_MAX", 3):
+        with patch("admin.migration.checker.KEYS_MAX", 3):
             assert "Copying again" in (await cluster.succeed()).stderr
         assert b"k7" not in latest_values(read_records(cluster.leader_log("orders")))
         cluster.assert_copied("orders")

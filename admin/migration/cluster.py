@@ -8,13 +8,13 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
+from admin.migration.activity import Bounds
+from admin.migration.settings import TopicConfig
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
 from client.offsets import leaders, list_offsets
 from client.reader import LAST_VERSION_WITH_TOPIC_NAMES
-from commands.migration.activity import Bounds
-from commands.migration.settings import TopicConfig
 from common.backoff import Backoff
 from common.listing import some_of
 from config.dynamic import ConfigSource

@@ -11,10 +11,10 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from admin.migration.settings import ChosenSettings, Origin, TopicConfig, choose_settings, decode_origin
 from client.advice import command
 from client.errors import ClientError
 from client.name_matching import match_names
-from commands.migration.settings import ChosenSettings, Origin, TopicConfig, choose_settings, decode_origin
 from config.migration import SOURCE_KEY
 from protocol.ids import ZERO_UUID, Uuid, uuid_to_string
 from protocol.internal_topics import INTERNAL_TOPICS

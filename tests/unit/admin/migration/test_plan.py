@@ -2,9 +2,9 @@
 
 import pytest
 
+from admin.migration.plan import select_topics
+from admin.migration.settings import TopicConfig, choose_settings
 from client.errors import ClientError
-from commands.migration.plan import select_topics
-from commands.migration.settings import TopicConfig, choose_settings
 
 FOREVER = str(2**63 - 1)
 

@@ -6,14 +6,14 @@ from collections.abc import Collection, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
+from admin.migration.activity import Bounds
+from admin.migration.cluster import Cluster, SourceError
+from admin.migration.destination import Destination
+from admin.migration.plan import TopicFacts, TopicPlan, plan_topic, select_topics
+from admin.migration.settings import TopicConfig
 from client.errors import ClientError
 from client.name_matching import is_pattern
 from client.topics import Topic, everything, find_hidden_topics
-from commands.migration.activity import Bounds
-from commands.migration.cluster import Cluster, SourceError
-from commands.migration.destination import Destination
-from commands.migration.plan import TopicFacts, TopicPlan, plan_topic, select_topics
-from commands.migration.settings import TopicConfig
 from config.migration import SOURCE_KEY
 from protocol.constants import LATEST
 from protocol.ids import TopicPartition

@@ -2,7 +2,7 @@
 
 import pytest
 
-from commands.migration.batches import rewrite, skip_to
+from admin.migration.batches import rewrite, skip_to
 from protocol.errors import ApiError, DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches

@@ -6,14 +6,14 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from admin.migration.check_step import run_comparisons
+from admin.migration.cluster import ProgressTimeout
+from admin.migration.comparison import Comparison, Side
+from admin.migration.copier import Copier
+from admin.migration.migration import Migration
+from admin.migration.plan import Action, TopicPlan, advise_starting_over
+from admin.migration.settings import Origin, decode_origin, may_lack_tombstones
 from client.topics import NewTopic, everything
-from commands.migration.check_step import run_comparisons
-from commands.migration.cluster import ProgressTimeout
-from commands.migration.comparison import Comparison, Side
-from commands.migration.copier import Copier
-from commands.migration.migration import Migration
-from commands.migration.plan import Action, TopicPlan, advise_starting_over
-from commands.migration.settings import Origin, decode_origin, may_lack_tombstones
 from common.listing import some_of
 from config.migration import SOURCE_KEY
 

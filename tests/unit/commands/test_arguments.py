@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.client import arguments
-from commands.client.arguments import (
+from commands import arguments
+from commands.arguments import (
     add_action,
     add_actions,
     add_common,

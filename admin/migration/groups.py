@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
+from admin.migration.activity import GroupState
+from admin.migration.cluster import Cluster
 from client.any_group import find_group, positions_of, set_positions
 from client.client import Client
 from client.errors import DENIED, ClientError, RefusedError, UnsupportedApiError
 from client.groups import SHARE, Group, Listing, commit, list_all_groups, stable_offsets
-from commands.migration.activity import GroupState
-from commands.migration.cluster import Cluster
 from common.listing import some_of
 from protocol.acls import Operation
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse

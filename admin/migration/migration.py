@@ -11,11 +11,11 @@ from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-from commands.migration.cluster import Cluster
-from commands.migration.destination import Destination
-from commands.migration.inventory import Inventory
-from commands.migration.plan import Action, TopicPlan
-from commands.migration.settings import TopicConfig
+from admin.migration.cluster import Cluster
+from admin.migration.destination import Destination
+from admin.migration.inventory import Inventory
+from admin.migration.plan import Action, TopicPlan
+from admin.migration.settings import TopicConfig
 from protocol.ids import TopicPartition
 
 

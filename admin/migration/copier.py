@@ -11,14 +11,14 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
+from admin.migration.activity import Bounds
+from admin.migration.batches import Chunk, ends_with_skip, rewrite, skip_to
+from admin.migration.checker import Checker, compare_tail
+from admin.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
+from admin.migration.comparison import Side
+from admin.migration.destination import Destination, describe_failure
+from admin.migration.plan import advise_starting_over
 from client.batching import run_in_parallel
-from commands.migration.activity import Bounds
-from commands.migration.batches import Chunk, ends_with_skip, rewrite, skip_to
-from commands.migration.checker import Checker, compare_tail
-from commands.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
-from commands.migration.comparison import Side
-from commands.migration.destination import Destination, describe_failure
-from commands.migration.plan import advise_starting_over
 from protocol.extensions.migration_call import CopyAppend, CopyResult
 from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches

@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from commands.migration.activity import Bounds
-from commands.migration.checker import Checker, compare_tail, find_last_records
-from commands.migration.comparison import Comparison, Side
-from commands.migration.migration import Migration
-from commands.migration.plan import Action, TopicPlan, advise_starting_over
-from commands.migration.settings import describe_deviations
+from admin.migration.activity import Bounds
+from admin.migration.checker import Checker, compare_tail, find_last_records
+from admin.migration.comparison import Comparison, Side
+from admin.migration.migration import Migration
+from admin.migration.plan import Action, TopicPlan, advise_starting_over
+from admin.migration.settings import describe_deviations
 from common.times import time_text
 
 

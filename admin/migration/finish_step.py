@@ -9,17 +9,17 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 
+from admin.migration import activity
+from admin.migration.activity import Activity, Bounds, GroupState
+from admin.migration.cluster import SourceError
+from admin.migration.copy_step import copy_topics
+from admin.migration.groups import commit_groups, drop_known, find_running, read_groups
+from admin.migration.migration import Migration
+from admin.migration.plan import Action
+from admin.migration.settings import RETENTION_BYTES, RETENTION_MS
 from client.advice import command
 from client.errors import ClientError
 from client.offsets import UNKNOWN
-from commands.migration import activity
-from commands.migration.activity import Activity, Bounds, GroupState
-from commands.migration.cluster import SourceError
-from commands.migration.copy_step import copy_topics
-from commands.migration.groups import commit_groups, drop_known, find_running, read_groups
-from commands.migration.migration import Migration
-from commands.migration.plan import Action
-from commands.migration.settings import RETENTION_BYTES, RETENTION_MS
 from common.listing import some_of
 from protocol.ids import TopicPartition
 

@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from commands.migration.activity import Bounds
-from commands.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
-from commands.migration.comparison import Comparison, Difference, Side, read_records
+from admin.migration.activity import Bounds
+from admin.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
+from admin.migration.comparison import Comparison, Difference, Side, read_records
 from protocol.constants import LATEST, READ_COMMITTED
 from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, next_offset

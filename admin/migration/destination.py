@@ -8,11 +8,11 @@ from typing import Final
 
 import msgspec
 
+from admin.migration.cluster import Cluster, ProgressTimeout
 from client.client import ANYONE, Client
 from client.configs import TOPIC, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
 from client.topics import NewTopic, Topic, add_partitions, all_topics, create_topics, delete_topic_with_id
-from commands.migration.cluster import Cluster, ProgressTimeout
 from common.listing import some_of
 from config.migration import SOURCE_KEY
 from protocol.errors import ErrorCode
