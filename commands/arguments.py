@@ -87,16 +87,7 @@ def add_names(
     cluster. `count` is argparse's nargs.
     """
     named = parser.add_argument(name, metavar=metavar or kind.upper(), nargs=count, help=text)
-    named.completer = _completer(kind)  # type: ignore[attr-defined]  # argcomplete looks for it
-
-
-def _completer(kind: str) -> Callable[..., list[str]]:
-    def names(prefix: str, parsed_args: argparse.Namespace, **_: object) -> list[str]:
-        from commands.client.names import names_of
-
-        return names_of(kind, parsed_args)
-
-    return names
+    named.kind = kind  # type: ignore[attr-defined]  # for commands/completion.py
 
 
 def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from textwrap import fill
 from typing import Final
 
-from commands.node import Commands
+from commands.node_arguments import Commands
 
 HELP_WIDTH: Final = 78
 

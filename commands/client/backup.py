@@ -15,8 +15,8 @@ from admin.backup_status import OK as STATE_OK
 from admin.backup_status import backup_status
 from client.errors import ClientError
 from commands.arguments import add_action, add_actions, client_of, output_format, usage_error
-from commands.node.backup_access import add_key_option, find_secret
-from commands.node.restore import TypedTime, add_point_options, add_settings_options, parse_time, say_time_zone
+from commands.backup_access import add_key_option, find_secret
+from commands.node_arguments import TypedTime, add_point_options, add_settings_options, parse_time, say_time_zone
 from commands.terminal.rows import Column, Row, show, show_details
 from common.escaping import escape_lines
 from common.exits import FAILED, OK, unusable

@@ -17,7 +17,6 @@ from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.topics import CREATION_S, partitions_to_write
 from commands.arguments import client_of, output_format, usage_error
-from commands.kafka.stoppable_input import StoppableInput
 from commands.records.delivery_report import COLUMNS, DeliveryReport
 from commands.records.expiry_warning import ExpiryWarning
 from commands.records.file_options import add_input, check_file_options
@@ -26,6 +25,7 @@ from commands.records.key_warning import KeyWarning
 from commands.records.options import CSV, JSON, JSON_VALUES, add_client, client_settings, record_format
 from commands.records.scanner import Source, TruncatedInputError, check_scannable, records
 from commands.records.size_limits import REQUEST_BYTES_MAX, SizeLimits
+from commands.records.stoppable_input import StoppableInput
 from commands.records.template import Field, Item, Part, TemplateError, Text, unescape
 from commands.records.text_input import as_utf8, lines_of
 from commands.records.topic_settings import TopicSettings

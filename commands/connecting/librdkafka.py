@@ -11,7 +11,7 @@ import logging
 import re
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from types import ModuleType
 from typing import Any, Final
@@ -21,9 +21,7 @@ from client.advice import command
 from client.client import Client
 from client.errors import ClientError, RefusedError, WrongAddressError, with_remedy
 from client.settings import Settings, security_of, settings_of
-from commands.connecting.connection import client_properties, key_values
-from commands.connecting.library_settings import is_of_java, library_settings
-from commands.kafka.options import ParsedOptions
+from commands.connecting.library_settings import library_settings
 from common.escaping import escape
 from common.packages import install_command
 from credentials.outgoing import PLAINTEXT, read_file
@@ -59,21 +57,6 @@ def as_client_errors() -> Iterator[None]:
         yield
     except confluent_kafka.KafkaException as error:
         raise ClientError(escape(error.args[0].str().strip())) from error
-
-
-def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
-    """Returns the producer or consumer properties given on a Kafka tool's command line.
-
-    `files` are the names of the options that take a properties file. `pairs` are the names of the options that take
-    KEY=VALUE. A property given as KEY=VALUE overrides the files.
-    """
-    properties = client_properties(*filter(None, map(options.value, files)), servers=options.value("bootstrap-server"))
-    for name in pairs:
-        properties |= key_values(options.values(name))
-    for key in properties:
-        if not is_of_java(kind, key):
-            warn(f"The {kind}'s property {key} is not known, and has no effect")
-    return properties
 
 
 def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, Any]:

@@ -12,12 +12,12 @@ from pathlib import Path
 
 from client.errors import ClientError
 from commands.installer import install
+from commands.installer.arguments import add_stop_options
 from commands.installer.local_node import LocalNode
 from commands.installer.releases import Releases
 from commands.installer.rules import choose_rollback
 from commands.installer.self_check import check_program
 from commands.installer.switch import Switch
-from commands.setup.arguments import add_stop_options
 from commands.setup.plan import Plan
 from common.escaping import escape_lines
 from common.exits import FAILED, OK

@@ -17,7 +17,8 @@ from typing import Any, Final
 
 from admin.records import ProducerRecord
 from client.errors import ClientError
-from commands.connecting.librdkafka import given_properties, translate_properties, why_not_written
+from commands.connecting.librdkafka import translate_properties, why_not_written
+from commands.kafka.client_properties import given_properties
 from commands.kafka.options import (
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,

@@ -4,11 +4,3 @@ Each command has a module in which `add` defines its arguments, and `run` return
 
 The top-level parser imports all of these modules. So each module imports its dependencies only when its command runs.
 """
-
-from __future__ import annotations
-
-import argparse
-from typing import TypeAlias
-
-Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
-"""The return type of add_subparsers(), which has no public name."""

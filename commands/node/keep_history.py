@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import argparse
 
-from commands.node import Commands
+from commands.node_arguments import Commands
 
 _HELP = """\
 Keeps one of two histories, after nodes have returned to snapshots and one has stopped with "lacks committed metadata".

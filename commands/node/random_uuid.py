@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from commands.node import Commands
+from commands.node_arguments import Commands
 from common.exits import OK
 
 

@@ -7,12 +7,17 @@ import os
 import shlex
 import sys
 from collections.abc import Sequence
-from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
-from commands.node import Commands
-from commands.node.backup_access import add_key_option, find_secret
-from commands.node.serve import data_directory
+from commands.backup_access import add_key_option, find_secret
+from commands.node_arguments import (
+    START_ADVICE,
+    Commands,
+    add_point_options,
+    add_settings_options,
+    data_directory,
+    say_time_zone,
+)
 from common.escaping import escape_surrogates
 from common.exits import FAILED, OK, unusable
 
@@ -22,7 +27,6 @@ if TYPE_CHECKING:
     from restore.restoring import RestoreResult
     from storage.remote.location import StoreLocation
 
-START_ADVICE = "Start it with"
 COPY_PORT = 9192
 """The port to suggest for a restored copy of a node, since the original node may still occupy the default port."""
 _HELP = """\
@@ -93,54 +97,6 @@ def add(commands: Commands) -> None:
         help="the topic of a schema registry, if it is not _schemas (repeatable)",
     )
     parser.set_defaults(run=run, parser=parser)
-
-
-def add_settings_options(parser: argparse.ArgumentParser, text: str) -> None:
-    parser.add_argument("-c", "--config", type=Path, metavar="FILE", help=text)
-    parser.add_argument("--override", action="append", default=[], metavar="KEY=VALUE", help="set a key (repeatable)")
-
-
-class TypedTime(NamedTuple):
-    text: str
-    ms: int | None
-
-
-def add_point_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
-    group = parser.add_mutually_exclusive_group()
-    group.add_argument(
-        "--at",
-        type=parse_time,
-        default=TypedTime("", None),
-        metavar="TIME",
-        help="the last point at or before a time such as 2025-06-01T12:00Z, or an age such as 15m; default: the newest",
-    )
-    group.add_argument("--point", type=int, metavar="N", help="a point by its number in `barnabas backup list`")
-    return group
-
-
-def parse_time(text: str) -> TypedTime:
-    from common.quantities import parse_timestamp
-
-    return TypedTime(text, parse_timestamp(text))
-
-
-def say_time_zone(option: str, time: TypedTime) -> None:
-    """If the user typed a time without a zone, prints a note that the time is interpreted as local time.
-
-    The user might expect UTC, because backup points are shown in UTC.
-    """
-    from datetime import datetime
-
-    from common.times import time_text
-
-    try:
-        typed = datetime.fromisoformat(time.text.strip())
-        local = typed.astimezone()
-    except (ValueError, OverflowError):
-        return  # An age has no time zone.
-    if typed.tzinfo is None:
-        zone = f"{local.tzname()} (UTC{local:%z})"
-        sys.stderr.write(f"barnabas: {option} uses this machine's time zone, {zone}: {time_text(time.ms)}\n")
 
 
 def _patterns(text: str) -> list[str]:

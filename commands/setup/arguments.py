@@ -8,12 +8,11 @@ from __future__ import annotations
 import argparse
 import re
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from commands.node import Commands
-from commands.node.restore import add_point_options
-from commands.node.serve import data_directory
+from commands.node_arguments import Commands, add_point_options, data_directory
 from common.escaping import escape_lines
 from common.exits import FAILED, OK
 from common.quantities import LONG_MAX, parse_duration
@@ -48,19 +47,7 @@ def add(commands: Commands) -> None:
         help="for the clients' new settings (default: new-clients)",
     )
     _add_credentials(key)
-    _add_yes(key)
-    text = "remove this machine's services and program, but not its data, settings or key"
-    uninstall = commands.add_parser("uninstall", help=text, description=f"{text.capitalize()}.")
-    add_stop_options(uninstall, "30s")
-    uninstall.set_defaults(run=_run, command="uninstall")
-
-
-def add_stop_options(parser: argparse.ArgumentParser, timeout: str) -> None:
-    """Adds --dry-run, --yes and --timeout to a command that stops the node to upgrade or uninstall Barnabas."""
-    _add_dry_run(parser)
-    _add_yes(parser)
-    text = f"how long to wait until the node can stop (default: {timeout})"
-    parser.add_argument("--timeout", metavar="TIME", type=parse_duration, default=timeout, help=text)
+    add_yes(key)
 
 
 def _add_init(commands: Commands) -> None:
@@ -148,7 +135,7 @@ def _add_client(commands: Commands) -> None:
     parser.add_argument(
         "--update-settings", action="store_true", help="add the files and recommended settings that the folder lacks"
     )
-    _add_yes(parser)
+    add_yes(parser)
 
 
 def _add_command(commands: Commands, name: str, text: str, more: str = "") -> argparse.ArgumentParser:
@@ -159,7 +146,7 @@ def _add_command(commands: Commands, name: str, text: str, more: str = "") -> ar
         type=_parse_text,
         help="the node is in this folder, without root or systemd ($BARNABAS_DIR)",
     )
-    _add_dry_run(parser)
+    add_dry_run(parser)
     parser.set_defaults(run=_run, command=name)
     return parser
 
@@ -178,7 +165,7 @@ def _add_node_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--settings", metavar="FILE", type=Path, help="more lines for server.properties, such as the cluster's secrets"
     )
-    _add_yes(parser)
+    add_yes(parser)
     group = parser.add_argument_group("receivers of the watcher, as for `barnabas doctor --watch`")
     for name, metavar, text in (
         ("notify", "COMMAND", "a shell command that gets each message on standard input"),
@@ -200,11 +187,11 @@ def _add_credentials(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _add_dry_run(parser: argparse.ArgumentParser) -> None:
+def add_dry_run(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only check, and show the plan")
 
 
-def _add_yes(parser: argparse.ArgumentParser) -> None:
+def add_yes(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
 
@@ -286,8 +273,6 @@ def _parse_client_name(text: str) -> str:
 
 
 def _run(options: argparse.Namespace) -> int:
-    from client.errors import ClientError
-
     match options.command:
         case "init":
             from commands.setup.init import run
@@ -301,8 +286,13 @@ def _run(options: argparse.Namespace) -> int:
             from commands.setup.change_address import run
         case "replace-key":
             from commands.setup.replace_key import run
-        case "uninstall":
-            from commands.installer.uninstall import run
+    return run_setup(run, options)
+
+
+def run_setup(run: Callable[[argparse.Namespace], None], options: argparse.Namespace) -> int:
+    """Runs a command, prints its error, and returns its exit code."""
+    from client.errors import ClientError
+
     try:
         run(options)
     except (ClientError, OSError) as error:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.node.restore import START_ADVICE, say_time_zone
+from commands.node_arguments import START_ADVICE, say_time_zone
 from commands.setup import backup_moves
 from commands.setup.backup_store import apply_backup_options, find_secret_problem, open_backup
 from commands.setup.cluster_key import ClusterKey, create_next_key

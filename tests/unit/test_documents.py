@@ -25,7 +25,7 @@ def tree() -> list[Path]:
 
 def folders() -> list[str]:
     text = (ROOT / "ARCHITECTURE.md").read_text()
-    return FOLDER.findall(text[text.index("| package of `broker/`") :])
+    return FOLDER.findall(text[text.index("| package of `broker/`") :].partition("\n\n")[0])
 
 
 def test_the_table_of_broker_packages_has_the_order_of_the_import_contract() -> None:

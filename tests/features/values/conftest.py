@@ -32,7 +32,7 @@ def tools(broker_and_console, capsys, monkeypatch, tmp_path):
     # The commands run in this process, and must leave it as it is.
     monkeypatch.setattr("commands.client.main.prepare", lambda: None)
     monkeypatch.setattr("commands.records.read_loop.ReadLoop.stop_at", lambda *_: None)
-    for module in ("kafka.stoppable_input", "records.writer"):
+    for module in ("records.stoppable_input", "records.writer"):
         monkeypatch.setattr(f"commands.{module}.signal", Mock())
     monkeypatch.setattr("gc.set_threshold", lambda _: None)
     for name in (

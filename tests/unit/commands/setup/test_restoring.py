@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from commands.node.restore import TypedTime
+from commands.node_arguments import TypedTime
 from commands.setup import restoring
 from commands.setup.cluster_key import create_key
 from protocol.extensions.files import RESTORE_IN_PROGRESS

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from commands.kafka.stoppable_input import StoppableInput
+from commands.records.stoppable_input import StoppableInput
 
 
 @pytest.fixture
