@@ -232,9 +232,9 @@ class UnsyncedChanges:
     def is_flushing(self) -> bool:
         return self._job is not None
 
-    def has_roll(self, segment: Segment) -> bool:
-        """Whether the segment has been rolled, but the flush that makes the roll durable has not finished yet."""
-        return segment in self.rolled_segments or (self._job is not None and segment in self._job.sealed)
+    def find_unsynced_rolls(self) -> set[Segment]:
+        """Returns the segments that have been rolled, but whose roll no finished flush has made durable yet."""
+        return {*self.rolled_segments, *(() if self._job is None else self._job.sealed)}
 
     def begin_flush(
         self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import sys
 import tracemalloc
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
 
 
 def calls_of(function: Callable[[], object]) -> int:
@@ -22,6 +25,25 @@ def calls_of(function: Callable[[], object]) -> int:
     finally:
         sys.setprofile(before)
     return calls
+
+
+@contextmanager
+def counted_lines(*packages: str) -> Iterator[Counter[str]]:
+    """Counts the lines that run in these packages, by function. Unlike `calls_of`, it sees loops that call nothing."""
+    lines: Counter[str] = Counter()
+
+    def trace(frame: Any, event: str, _: object) -> Any:
+        if not frame.f_globals.get("__name__", "").startswith(packages):
+            return None
+        lines[frame.f_code.co_qualname] += event == "line"
+        return trace
+
+    before = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        yield lines
+    finally:
+        sys.settrace(before)
 
 
 def peak_bytes_of(function: Callable[[], object]) -> int:

@@ -17,7 +17,7 @@ from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from storage.transaction_index import AbortedTransaction
 from tests.support.memory_files import MemoryFiles
-from tests.support.work import calls_of
+from tests.support.work import calls_of, counted_lines
 from tests.unit.storage.logs import FAR, NOW, TP, append, batch, open_log
 
 DENSE = LogConfig(index_interval_bytes=1)
@@ -148,3 +148,19 @@ def test_work_grows_no_faster_than_the_number_of_segments_and_epochs(task):
         return calls_of(lambda: task(log))
 
     assert count_calls(200) < 11 * count_calls(20)
+
+
+def test_listing_closed_segments_during_a_flush_of_many_takes_linear_work():
+    def count_lines(count):
+        log = open_log(MemoryFiles(), LogConfig())
+        for number in range(2 * count):
+            append(log)
+            log.roll(NOW)
+            if number == count - 1:
+                log.flush(NOW)
+        assert log.flush_begin() is not None
+        with counted_lines("storage.") as lines:
+            assert log.list_closed_on_disk() == list(log.segments[:count])
+        return lines.total()
+
+    assert count_lines(50) < 11 * count_lines(5)

@@ -1,36 +1,14 @@
 """Ten times the idle partitions add no work to a fetch in a session, or to a synced write."""
 
-import sys
-from collections import Counter
-from contextlib import contextmanager
-
 import pytest
 
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from tests.support.work import counted_lines
 from tests.unit.broker.mini_node import batch, connected, mini_node, produce
 
 pytestmark = pytest.mark.virtual_time
 
 PACKAGES = ("broker.api.", "broker.replication.", "storage.")
-
-
-@contextmanager
-def counted_lines():
-    """Counts lines, because a loop over the partitions need not call anything."""
-    lines = Counter()
-
-    def trace(frame, event, _):
-        if not frame.f_globals.get("__name__", "").startswith(PACKAGES):
-            return None
-        lines[frame.f_code.co_qualname] += event == "line"
-        return trace
-
-    before = sys.gettrace()
-    sys.settrace(trace)
-    try:
-        yield lines
-    finally:
-        sys.settrace(before)
 
 
 async def count_work(directory, partitions):
@@ -52,12 +30,12 @@ async def count_work(directory, partitions):
         assert len(await fetch(range(partitions))) == partitions
         work = {}
         for offset in 1, 2, 3:  # The first rounds load code, and sync the log's names.
-            with counted_lines() as work["synced write"]:
+            with counted_lines(*PACKAGES) as work["synced write"]:
                 assert not (await produce(producer, "wide", batch(b"value"))).error_code
-            with counted_lines() as work["fetch of a record"]:
+            with counted_lines(*PACKAGES) as work["fetch of a record"]:
                 assert await fetch() == [offset]
             assert await fetch([0], offset) == []
-            with counted_lines() as work["long poll without news"]:
+            with counted_lines(*PACKAGES) as work["long poll without news"]:
                 assert await fetch() == []
         return work
 
