@@ -13,7 +13,7 @@ from commands.arguments import add_cluster, add_common, add_yes, client_of, outp
 from commands.schemas.locator import add_registry, named_url, open_registry
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, note, show, warn
-from common.escaping import escape, escape_lines
+from common.escaping import escape_lines
 from common.exits import FAILED, OK
 from common.listing import some_of
 
@@ -41,6 +41,9 @@ def add_apply(parser: argparse.ArgumentParser) -> None:
 
 def add_export(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--no-schemas", action="store_true", help="do not contact a schema registry")
+    parser.add_argument(
+        "--allow-partial", action="store_true", help="exit with 0 even if parts of the cluster cannot be read"
+    )
     add_cluster(parser)
     add_registry(parser)
     parser.set_defaults(run=_run_export, parser=parser)
@@ -93,8 +96,10 @@ def _run_apply(options: argparse.Namespace) -> int:
 
 
 def _run_export(options: argparse.Namespace) -> int:
-    from commands.cluster_file.export import Exporter
+    from commands.cluster_file.export import Exporter, stores_schemas
+    from commands.cluster_file.omissions import Omissions
 
+    omissions = Omissions()
     with ExitStack() as stack:
         client, registry = stack.enter_context(client_of(options)), None
         client.retry(client.view)
@@ -106,9 +111,14 @@ def _run_export(options: argparse.Namespace) -> int:
                     stack.enter_context(probing.pop_all())
                     registry = probed
         except ClientError as error:
-            if named_url(options) is not None:
-                raise
-            print(escape(f"WARN left out: any schemas. {error}"), file=sys.stderr)
-        text = Exporter(client, registry, warn).export()
+            has_registry = named_url(options) is not None or stores_schemas(client)
+            omissions.add(f"any schemas. {error}", is_unread=has_registry)
+        text = Exporter(client, registry, omissions).export()
     sys.stdout.write(text)
+    warn(*omissions.lines())
+    if omissions.is_partial and not options.allow_partial:
+        raise ClientError(
+            "The export is incomplete, because parts of the cluster could not be read. To accept that, add "
+            "--allow-partial."
+        )
     return OK

@@ -1,8 +1,9 @@
 """Writes the cluster file of an existing cluster.
 
 The cluster may hold a setting, ACL or quota that a cluster file cannot express. To detect this, the export parses each
-entry as `barnabas apply` would. An entry that fails to parse, or that parses into something different, is left out with
-a warning. So is whatever the login may not read: a tenant of a shared cluster often sees only its own topics.
+entry as `barnabas apply` would. An entry that fails to parse, or that parses into something different, is left out.
+So is whatever the login may not read: a tenant of a shared cluster often sees only its own topics. Comments at the top
+of the file name each omission (`omissions.py`).
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 import yaml
 
@@ -34,22 +35,28 @@ from client.configs import (
     describe_configs,
 )
 from client.errors import DENIED, ClientError, RefusedError, UnsupportedApiError
+from client.features import describe_features
+from client.offsets import leaders, offsets_at
 from client.quotas import describe_quotas
 from client.schemas.registry import DEPTH_MAX, LATEST, Registry, Version
-from client.topics import all_topics
+from client.topics import all_topics, topic_names
 from client.users import describe_passwords
 from commands.cluster_file.access import HALF_CREATED, existing_acls
 from commands.cluster_file.declarations import SCHEMA_KEYS, STATE_KEYS, parse_acls, parse_quotas, parse_setting
 from commands.cluster_file.document import FileError, Value
 from commands.cluster_file.inherited import InheritedSettings
+from commands.cluster_file.omissions import Omissions
 from commands.cluster_file.topics import CLUSTER, replica_counts
 from common.listing import some_of
 from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
-from protocol.internal_topics import INTERNAL_TOPICS
+from protocol.constants import LATEST as END
+from protocol.features import GROUP_VERSION
+from protocol.internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
 T = TypeVar("T")
+_DENIED: Final = "No right to describe-configs on them"
 
 
 class _StoredSchema(NamedTuple):
@@ -59,8 +66,8 @@ class _StoredSchema(NamedTuple):
 
 
 class Exporter:
-    def __init__(self, client: Client, registry: Registry | None, warn: Callable[[str], None]) -> None:
-        self._client, self._registry, self._warn = client, registry, warn
+    def __init__(self, client: Client, registry: Registry | None, omissions: Omissions) -> None:
+        self._client, self._registry, self._omissions = client, registry, omissions
         self._acl_checker = AclChecker(client)
         self._versions: dict[str, set[int]] = {}
         """The versions of each subject that are exported."""
@@ -79,28 +86,29 @@ class Exporter:
         }
         content = {
             "cluster": cluster and {"config": cluster},
-            "topics": dict(self._topics()),
+            "topics": self._if_permitted("any topics", lambda: dict(self._topics())),
             **client.map_by_key(lambda name: self._if_permitted(f"any {name}", sections[name]), sections),
         }
         self._number_references()
-        self._if_permitted("any settings of brokers", self._warn_of_other_settings)
+        self._if_permitted("any settings of brokers", self._note_other_settings, is_expressible=False)
         if self._registry is not None and (level := self._registry.level()) not in (None, "BACKWARD"):
-            self._warn(f"left out: the compatibility level {level} of the whole registry")
+            self._omissions.add(f"the compatibility level {level} of the whole registry")
         if self._versions:
-            self._warn(
-                "left out: schema ids and older versions. Another registry assigns other ids, so records that are "
+            self._omissions.add(
+                "schema ids and older versions. Another registry assigns other ids, so records that are "
                 "copied there unchanged are decoded with the wrong schema"
             )
-        return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
+        text = yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
+        return self._omissions.as_comments() + text
 
-    def _if_permitted(self, what: str, read: Callable[[], T]) -> T | None:
-        """Returns the result of `read`. If the cluster denies it, warns that `what` is left out, and returns None."""
+    def _if_permitted(self, what: str, read: Callable[[], T], *, is_expressible: bool = True) -> T | None:
+        """Returns the result of `read`. If the cluster denies it, notes that `what` is left out, and returns None."""
         try:
             return read()
         except (RefusedError, UnsupportedApiError) as error:
             if isinstance(error, RefusedError) and error.code not in DENIED:
                 raise
-            self._warn(f"left out: {what}. {error}")
+            self._omissions.add(f"{what}. {error}", is_unread=is_expressible)
             return None
 
     def _cluster(self) -> dict[str, object]:
@@ -124,14 +132,14 @@ class Exporter:
         brokers = sorted(self._client.retry(self._client.view).nodes)
         return describe_broker_configs(self._client, brokers, keys=keys, synonyms=keys is not None)
 
-    def _warn_of_other_settings(self) -> None:
+    def _note_other_settings(self) -> None:
         for node, entries in self._describe_brokers(None).items():
             own = {each.name for each in entries if SOURCES.get(each.config_source) == "broker"}
             if names := sorted(own - STATE_KEYS):
-                self._warn(f"left out: the settings of broker {node}: {some_of(names)}")
+                self._omissions.add(f"the settings of broker {node}: {some_of(names)}")
         with suppress(UnsupportedApiError):
             if names := config_resources(self._client):
-                self._warn(f"left out: the client metrics subscriptions {some_of(names)}")
+                self._omissions.add(f"the client metrics subscriptions {some_of(names)}")
 
     def _config(self, kind: str, owner: str, entries: Iterable[Entry]) -> dict[str, object]:
         found: dict[str, object] = {}
@@ -140,7 +148,7 @@ class Exporter:
                 try:
                     text = parse_setting(kind, each.name, Value(each.value or "", owner))
                 except FileError as error:
-                    self._warn(f"left out: {error}")
+                    self._omissions.add(f"{error}")
                 else:
                     found[each.name] = _scalar(text)
         return found
@@ -155,7 +163,7 @@ class Exporter:
         # A topic without its settings would be created with another retention.
         denied = {each.name for each in resources if any(each not in found for found in by_broker.values())}
         if denied:
-            self._warn(f"left out: the topics {', '.join(sorted(denied))}. No right to describe-configs on them")
+            self._omissions.add(f"the topics {', '.join(sorted(denied))}. {_DENIED}", is_unread=True)
             topics = [each for each in topics if each.name not in denied]
         configs, inherited = by_broker[brokers[0]], InheritedSettings(by_broker)
         replicas = replica_counts(self._client, topics)
@@ -168,7 +176,7 @@ class Exporter:
         for topic in topics:
             count, *others = replicas[topic.name]
             if others:
-                self._warn(f"left out: the replicas of topic {topic.name}, whose partitions have different numbers")
+                self._omissions.add(f"the replicas of topic {topic.name}, whose partitions have different numbers")
             content = {
                 "partitions": len(topic.partitions),
                 "replicas": None if others or (count == 1 and is_default_single) else count,
@@ -181,8 +189,9 @@ class Exporter:
                 },
             }
             yield topic.name, _filled(content)
-        for warning in inherited.warnings():
-            self._warn(warning)
+        inherited.report(self._omissions)
+        if unused := sorted(subjects - self._versions.keys()):
+            self._omissions.add(f"the subjects {some_of(unused)}, which no exported topic has as its key or value")
 
     def _read_schemas(self, keys: Collection[tuple[str, int | str]]) -> None:
         """Fetches the schema for each (subject, version) in `keys`, concurrently. Then fetches the schemas that those
@@ -211,7 +220,7 @@ class Exporter:
         if found.version not in (seen := self._versions.setdefault(subject, set())):
             seen.add(found.version)
             if keys:
-                self._warn(f"left out: the {' and '.join(keys)} of {subject}, version {found.version}")
+                self._omissions.add(f"the {' and '.join(keys)} of {subject}, version {found.version}")
         references: dict[str, dict[str, object]] = {}
         for each in found.references or ():
             references[each.name] = {"subject": each.subject, **self._schema(each.subject, each.version, depth + 1)}
@@ -235,11 +244,12 @@ class Exporter:
         try:
             names = config_resources(self._client, GROUP)
         except UnsupportedApiError:
-            self._warn("left out: any settings of groups, which clusters before Kafka 4.1 cannot list")
+            if GROUP_VERSION in describe_features(self._client):  # Groups have had settings since Kafka 4.0.
+                self._omissions.add("any settings of groups, which Kafka 4.0 cannot list", is_unread=True)
             return
         found = describe_configs(self._client, [Resource(GROUP, name) for name in names], skips_denied=True)
         if denied := [name for name in names if Resource(GROUP, name) not in found]:
-            self._warn(f"left out: the groups {', '.join(denied)}. No right to describe-configs on them")
+            self._omissions.add(f"the groups {', '.join(denied)}. {_DENIED}", is_unread=True)
         for resource, entries in sorted(found.items()):
             if config := self._config("group", f"group {resource.name}", entries):
                 yield resource.name, {"config": config}
@@ -253,7 +263,7 @@ class Exporter:
                 variable = f"{stem}_{(number := number + 1)}"
             taken.add(variable)
             if (iterations := max(present.values(), default=0)) > MIN_ITERATIONS + 1:  # See HALF_CREATED.
-                self._warn(f"left out: the {iterations} SCRAM iterations of user {name}")
+                self._omissions.add(f"the {iterations} SCRAM iterations of user {name}")
             has_all = present.keys() == MECHANISMS.keys() or present == HALF_CREATED
             yield name, _filled({"password-env": variable, "mechanisms": None if has_all else sorted(present)})
 
@@ -262,7 +272,7 @@ class Exporter:
         for pattern, entries in (existing_acls(self._client) or {}).items():
             for entry in sorted(entries):
                 if problem := self._problem_with_acl(pattern, entry):
-                    self._warn(f"left out: the ACL `{' '.join(_acl(pattern, [entry]).values())}`: {problem}")
+                    self._omissions.add(f"the ACL `{' '.join(_acl(pattern, [entry]).values())}`: {problem}")
                 else:
                     operations.setdefault((entry.principal, pattern, entry.permission, entry.host), []).append(entry)
         return (_acl(key[1], entries) for key, entries in sorted(operations.items()))
@@ -283,9 +293,15 @@ class Exporter:
             try:
                 parse_quotas(owner, Value({key: Value(str(each), owner) for key, each in numbers.items()}, owner))
             except FileError as error:
-                self._warn(f"left out: the quotas of {error}")
+                self._omissions.add(f"the quotas of {error}")
             else:
                 yield owner, numbers
+
+
+def stores_schemas(client: Client) -> bool:
+    """Whether a schema registry has written to this cluster."""
+    is_there = SCHEMAS_TOPIC in topic_names(client)
+    return is_there and any(offsets_at(client, leaders(client, [SCHEMAS_TOPIC]), END).values())
 
 
 def _acl(pattern: Pattern, entries: list[AclEntry]) -> dict[str, str]:

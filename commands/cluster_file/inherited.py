@@ -6,11 +6,12 @@ lack them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from admin.settings import SOURCES
 from client.configs import TOPIC, Entry, Resource
 from client.topics import Topic
+from commands.cluster_file.omissions import Omissions
 from commands.cluster_file.topics import POLICY, RETENTION_KEYS, parse_limit
 from common.listing import some_of
 from config.keys import TOPIC_KEYS
@@ -23,6 +24,8 @@ class InheritedSettings:
         self._left_out: set[str] = set()
         self._differing: set[str] = set()
         self._stopped: set[int] = set()
+        self._is_guessed = False
+        """Whether some topic has no replica on a running broker, so that its retention is that of other brokers."""
 
     def retention_of(self, topic: Topic) -> dict[str, str]:
         """Returns the retention settings that the topic inherits from the brokers' server.properties.
@@ -31,6 +34,7 @@ class InheritedSettings:
         """
         replicas = {broker for each in topic.partitions for broker in each.replicas}
         self._stopped |= replicas - self._configs.keys()
+        self._is_guessed |= replicas.isdisjoint(self._configs)
         values: dict[str, set[str]] = {}
         for broker in replicas & self._configs.keys() or self._configs:
             for entry in self._configs[broker][Resource(TOPIC, topic.name)]:
@@ -46,13 +50,15 @@ class InheritedSettings:
         chosen = {key: _keeps_most(key, found) for key, found in sorted(values.items())}
         return {key: value for key, value in chosen.items() if value != TOPIC_KEYS[key].default_text}
 
-    def warnings(self) -> Iterator[str]:
+    def report(self, omissions: Omissions) -> None:
         if self._left_out:
-            yield f"left out: what topics inherit from the brokers' files: {', '.join(sorted(self._left_out))}"
+            omissions.add(f"what topics inherit from the brokers' files: {', '.join(sorted(self._left_out))}")
         if self._differing:
-            yield f"the brokers differ in {some_of(sorted(self._differing))}: the value that keeps most is written"
+            keys = some_of(sorted(self._differing))
+            omissions.add(f"other values of {keys}: the brokers differ, and the value that keeps most is written")
         if self._stopped:
-            yield f"left out: any retention in the file of broker {some_of(sorted(self._stopped))}, which is down"
+            stopped = some_of(sorted(self._stopped))
+            omissions.add(f"any retention in the file of broker {stopped}, which is down", is_unread=self._is_guessed)
 
 
 def _keeps_most(key: str, values: set[str]) -> str:

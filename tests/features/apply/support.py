@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 
 from client.acls import Entry, Pattern, create_acls
 from client.addresses import parse_addresses
@@ -47,7 +48,7 @@ class Target:
     def export(self):
         done = self.commands.run(f"export{self.registry or ' --no-schemas'}")
         assert done.code == 0, done.errors
-        return done.out
+        return re.sub(r"\A(#.*\n)*", "", done.out)
 
 
 def rows(done):

@@ -211,7 +211,8 @@ def test_export_leaves_out_an_acl_that_would_come_back_wider(target):
         create_acls(client, Pattern(ResourceType.GROUP, "a*", PatternType.LITERAL), [entry])
         assert create_topics(client, [NewTopic("_schemas")]) == {}
     done = target.commands.run("export --no-schemas")
-    assert done.out == "{}\n" and "left out: the ACL `User:a read group a*`" in done.errors
+    assert (done.code, yaml.safe_load(done.out)) == (0, {})
+    assert all("left out: the ACL `User:a read group a*`" in text for text in (done.out, done.errors))
 
 
 @pytest.mark.extended

@@ -65,13 +65,23 @@ def test_a_tenant_exports_what_it_may_read_and_learns_what_is_left_out(tmp_path)
         )
         assert done.code == 0, done.errors
         wait_until(lambda: target.commands.run("acl list").code != 0, "the ACLs apply")
-        done = target.commands.run("export --no-schemas")
-    assert done.code == 0, done.errors
+        done, accepted = (target.commands.run(f"export --no-schemas {more}") for more in ("", "--allow-partial"))
+    assert (done.code, accepted.code, accepted.out) == (1, 0, done.out) and "--allow-partial" in done.errors
+    assert done.out.startswith("# This export is incomplete")
     assert yaml.safe_load(done.out) == {
         "topics": {"orders": {"partitions": 2, "replicas": 1, "config": {"retention.ms": 5000}}}
     }
     for part in ("the settings of the cluster", "the topics secret", "any users", "any acls", "any quotas"):
-        assert f"left out: {part}. No right to" in done.errors
+        assert all(f"left out: {part}. No right to" in text for text in (done.out, done.errors))
+
+
+def test_an_unknown_registry_fails_the_export_only_if_the_cluster_has_schemas(target):
+    assert target.commands.run("export").code == 0
+    assert target.apply(SCHEMA).code == 0
+    done = target.commands.run("export")
+    assert done.code == 1 and "# left out: any schemas. No Schema Registry is known" in done.out
+    assert list(yaml.safe_load(done.out)["topics"]) == ["orders"]
+    assert target.commands.run("export --no-schemas").code == 0
 
 
 @pytest.mark.long
