@@ -76,6 +76,17 @@ class AnnotatedVersion(Version, frozen=True, kw_only=True):
 
     metadata: dict[str, Any] | None = None
     rule_set: dict[str, Any] | None = None
+    guid: str | None = None
+    """None if the registry has no GUIDs."""
+
+
+class Association(msgspec.Struct, frozen=True, rename="camel"):
+    """A link from a topic's keys or values to the subject that Confluent's serializers then use for them."""
+
+    subject: str
+    resource_name: str
+    association_type: str = "value"
+    frozen: bool | None = None
 
 
 class Verdict(NamedTuple):
@@ -227,7 +238,7 @@ class Registry:
 
     def annotations(self, subject: str, version: int) -> list[str]:
         """Returns which of the optional fields `metadata` and `ruleSet` are set on a subject's version."""
-        return list(_annotations(self.annotated_version(subject, version)))
+        return [key for key, value in _annotations(self.annotated_version(subject, version)).items() if value]
 
     def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
         """Fetches one version of a subject, including its metadata and rules. The version may be soft-deleted.
@@ -240,10 +251,19 @@ class Registry:
     def import_version(self, version: AnnotatedVersion) -> int:
         """Registers `version` under its subject, keeping its schema id and version number. Returns the schema id.
 
-        The subject must be in IMPORT mode.
+        The subject must be in IMPORT mode. The registry is asked to store the text as it is, to keep the GUID.
         """
         body = {**_body(version), **_annotations(version), "id": version.id, "version": version.version}
-        return self._ask(_Id, "POST", f"{_of(version.subject)}/versions", body).id
+        return self._ask(_Id, "POST", f"{_of(version.subject)}/versions", body, asStored=True).id
+
+    def associations(self, subject: str) -> list[Association]:
+        """Returns the associations of a subject. The list is empty if the registry has no such API."""
+        try:
+            return self._ask(list[Association], "GET", f"/associations/subjects/{_part(subject)}")
+        except RegistryRefusedError as error:
+            if error.status not in (404, 405, 501):
+                raise
+            return []
 
     def referrers(self, subject: str, version: int | str) -> list[int]:
         """Returns the ids of the schemas that refer to the given subject version."""
@@ -446,7 +466,9 @@ def _config(subject: str | None) -> str:
 
 
 def _annotations(version: AnnotatedVersion) -> dict[str, Any]:
-    return {key: value for key, value in (("metadata", version.metadata), ("ruleSet", version.rule_set)) if value}
+    """Returns the metadata and rules of a version, if it has them. Empty ones count, because they change its GUID."""
+    fields = {"metadata": version.metadata, "ruleSet": version.rule_set}
+    return {key: value for key, value in fields.items() if value is not None}
 
 
 def _body(definition: Definition) -> dict[str, Any]:

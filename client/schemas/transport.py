@@ -203,7 +203,12 @@ class Transport:
 
     def _headers(self, endpoint: Endpoint) -> Mapping[str, str]:
         login = endpoint.authorization if self._access.authorization is None else self._access.authorization()
-        headers = {"Content-Type": CONTENT_TYPE, "Accept": f"{CONTENT_TYPE}, application/json", **self._access.headers}
+        headers = {
+            "Content-Type": CONTENT_TYPE,
+            "Accept": f"{CONTENT_TYPE}, application/json",
+            "Confluent-Accept-Unknown-Properties": "true",  # Otherwise a response has no GUID.
+            **self._access.headers,
+        }
         if login is not None and not (login.isascii() and login.isprintable()):
             raise CredentialsError("the token has characters that HTTP does not allow")
         return headers if login is None else {**headers, "Authorization": login}

@@ -104,6 +104,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     copy.add_argument("--from", dest="source", metavar="URL", required=True, help="the registry to read")
     copy.add_argument("--from-config", metavar="FILE", help="client properties with its credentials and trust store")
     copy.add_argument("--dry-run", action="store_true", help="show the plan and any conflicts, and change nothing")
+    copy.add_argument("--allow-partial", action="store_true", help="exit with 0 even if GUIDs or associations differ")
 
 
 def _run_copy(options: argparse.Namespace) -> int:

@@ -31,7 +31,6 @@ _COLUMNS: Final = (
 
 
 def run(options: argparse.Namespace) -> int:
-    form = output_format(options)
     # The source gets only its own credentials, never those of the destination.
     access = access_of(client_properties(*filter(None, [options.from_config])))
     with Registry(options.source, access) as source, open_registry(options, is_dry_run=options.dry_run) as destination:
@@ -48,21 +47,31 @@ def run(options: argparse.Namespace) -> int:
                 f"the mode of {some_of(importing)} is already {IMPORT} and stays so, which makes producers fail to "
                 f"register schemas; if a killed copy has left it, send DELETE to {destination.url}/mode/SUBJECT"
             )
-        rows = list(_rows(copy))
-        if not rows:
-            count = pluralize(len(copy.source.versions), "version")
-            note(f"Nothing to copy: {source.url} has {count}, and {destination.url} lacks none.", form)
-            return OK
-        show(rows, _COLUMNS, form)
-        if options.dry_run:
-            note("There are no conflicts. Nothing was changed.", form)
-            return OK
-        try:
-            copy.apply()
-        except ClientError as error:
-            raise ClientError(f"The copy is incomplete, and can be run again. {with_remedy(error)}") from None
-        note(f"Copied {pluralize(len(copy.imports), 'version')} to {destination.url}.", form)
+        _copy(copy, options, source.url, destination.url)
+    differences = copy.differences()
+    if differences and not options.allow_partial:
+        heading = f"The destination differs from the source in {pluralize(len(differences), 'way')}:"
+        lines = "\n  ".join([heading, *map(escape, differences)])
+        raise ClientError(f"{lines}\nIf no application depends on that, add --allow-partial.")
+    warn(*differences)
     return OK
+
+
+def _copy(copy: SchemaCopy, options: argparse.Namespace, source: str, destination: str) -> None:
+    form, rows = output_format(options), list(_rows(copy))
+    if not rows:
+        count = pluralize(len(copy.source.versions), "version")
+        note(f"Nothing to copy: {source} has {count}, and {destination} lacks none.", form)
+        return
+    show(rows, _COLUMNS, form)
+    if options.dry_run:
+        note("There are no conflicts. Nothing was changed.", form)
+        return
+    try:
+        copy.apply()
+    except ClientError as error:
+        raise ClientError(f"The copy is incomplete, and can be run again. {with_remedy(error)}") from None
+    note(f"Copied {pluralize(len(copy.imports), 'version')} to {destination}.", form)
 
 
 def _rows(copy: SchemaCopy) -> Iterator[Row]:

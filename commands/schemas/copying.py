@@ -3,6 +3,9 @@
 Records name their schema by id, so an id must refer to the same schema in both registries. `SchemaCopy` reads both
 registries completely and finds all conflicts before it writes. It plans only the differences, so an interrupted copy
 can be run again.
+
+A record can also name its schema by GUID, which is a digest of the schema, and an association can choose a topic's
+subject. The copy cannot keep those in every registry, so it reports each one that differs.
 """
 
 from __future__ import annotations
@@ -14,6 +17,8 @@ from functools import partial
 from graphlib import CycleError, TopologicalSorter
 from itertools import groupby, pairwise
 from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
 
 from client.batching import run_in_parallel
 from client.errors import ClientError
@@ -43,6 +48,11 @@ class RegistrySnapshot:
         self.versions = registry.map_by_key(lambda key: registry.annotated_version(*key), keys)
         # Read last, so that a version that is registered meanwhile does not look deleted.
         self.live = set(_list_versions(registry, registry.subjects(), deleted=False))
+        self._by_id = {(context_prefix(key.subject), each.id): key for key, each in self.versions.items()}
+
+    def with_id_of(self, version: AnnotatedVersion) -> VersionKey | None:
+        """Returns a version in this registry that has the same schema id as `version`, in the same context."""
+        return self._by_id.get((context_prefix(version.subject), version.id))
 
     def references(self, key: VersionKey) -> list[VersionKey]:
         context = context_prefix(key.subject)
@@ -82,6 +92,36 @@ class SchemaCopy:
         """
         self.modes = destination.map_by_key(lambda subject: destination.mode(subject) or "", self.source.subjects)
         self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]
+        self._lost_associations = list(filter(None, source.map_by_key(self._lost_of, self.source.subjects).values()))
+        self._copies = dict(self._destination.versions)
+        """The versions in the destination, including those that `apply` has imported."""
+
+    def differences(self) -> list[str]:
+        """Returns what clients would miss in the destination. New versions have a GUID only after `apply`."""
+        changed = [
+            (key, version.guid, copy.guid)
+            for key, version in self.source.versions.items()
+            if version.guid and (copy := self._copies.get(key)) and copy.guid != version.guid
+        ]
+        guids = [
+            f"{key} has the GUID {old} in the source, and {new} in the destination" for key, old, new in changed if new
+        ]
+        if len(guids) < len(changed):
+            guids.append("the destination has no GUIDs, so it cannot find the schema of a record that names it by GUID")
+        return [*guids, *self._lost_associations]
+
+    def _lost_of(self, subject: str) -> str:
+        """Describes the associations of a subject that only the source has. Returns "" if there are none."""
+        try:
+            lost = set(self.source.registry.associations(subject))
+            # Without an association, serializers use the subject TOPIC-key or TOPIC-value anyway.
+            lost = {each for each in lost if each.frozen or subject != f"{each.resource_name}-{each.association_type}"}
+            if lost:
+                lost.difference_update(self._destination.registry.associations(subject))
+        except RegistryRefusedError as error:
+            return f"the associations of {subject} cannot be read: {error}"
+        parts = " and ".join(sorted(f"the {each.association_type}s of {each.resource_name}" for each in lost))
+        return parts and f"the association of {subject} with {parts} is not copied, so serializers will not follow it"
 
     def apply(self) -> None:
         """Imports the planned schema versions into the destination registry. Then soft-deletes the versions that are
@@ -96,6 +136,8 @@ class SchemaCopy:
             registry.delete_version(*key)
         # Last, since settings such as `normalize` would change the imported schemas.
         registry.map_by_key(lambda scope: registry.set_settings(scope, self.settings[scope]), self.settings)
+        with_guid = [key for key in self.imports if self.source.versions[key].guid]
+        self._copies |= registry.map_by_key(lambda key: registry.annotated_version(*key), with_guid)
 
     def _batches(self) -> Iterator[dict[str, list[VersionKey]]]:
         """Splits the planned imports into batches. Each batch maps subjects to their schema versions.
@@ -118,6 +160,8 @@ class SchemaCopy:
         with _import_mode(registry, subject):
             for key in keys:
                 version = self.source.versions[key]
+                if owner := self._destination.with_id_of(version):  # An id has one text, however it is formatted.
+                    version = replace(self._destination.versions[owner], subject=key.subject, version=key.version)
                 if (given := registry.import_version(version)) != version.id:
                     raise ClientError(f"{registry.url} gave {key} the id {given} instead of {version.id}")
 
@@ -138,9 +182,8 @@ class SchemaCopy:
 
     def _version_conflicts(self) -> Iterator[str]:
         existing = self._destination.versions
-        by_id = {(context_prefix(key.subject), each.id): key for key, each in existing.items()}
         for key, version in self.source.versions.items():
-            owner = by_id.get((context_prefix(key.subject), version.id))
+            owner = self._destination.with_id_of(version)
             if key in existing and existing[key].id != version.id:
                 yield f"{key} has id {version.id} in the source, and id {existing[key].id} in the destination"
             elif owner is not None and not self._is_same(version, existing[owner]):

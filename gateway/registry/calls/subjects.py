@@ -66,7 +66,9 @@ def registered(call: Call) -> dict[str, Any] | None:
 
 def register(call: Call) -> Outcome[dict[str, Any]]:
     schema_request = call.schema_request()
-    new, changes = registration.register(call.state, call.subject, schema_request, call.normalizes)
+    new, changes = registration.register(
+        call.state, call.subject, schema_request, call.normalizes, keeps_text=call.request.flag("asStored")
+    )
     return Outcome(_receipt(call, schema_request, new), changes)
 
 

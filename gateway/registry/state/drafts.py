@@ -50,6 +50,7 @@ class Draft:
     """The schema from a request, parsed and in canonical form.
 
     The attribute `version` holds the schema as a `Version` object, whose version number and schema id are still 0.
+    `as_sent` is the same with the request's own text.
     """
 
     def __init__(
@@ -65,7 +66,7 @@ class Draft:
         self._state = state
         self.config = state.config_in(subject)
         is_new = is_new and self.config.validate_new_schemas is not False
-        raw = Version(
+        self.as_sent = raw = Version(
             subject=subject,
             version=0,
             id=0,

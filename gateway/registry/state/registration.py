@@ -77,17 +77,21 @@ def registered(state: State, subject: str, request: RegisterSchemaRequest, norma
     return None
 
 
-def register(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Outcome[Version]:
+def register(
+    state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, *, keeps_text: bool = False
+) -> Outcome[Version]:
     """Registers a schema, and returns its version and the records to write.
 
-    There are no records if the schema is already registered. Raises ApiError.
+    There are no records if the schema is already registered. With `keeps_text`, an import is stored as it was sent,
+    and not in canonical form, which would have another GUID. Raises ApiError.
     """
     known = registered(state, subject, request, normalizes)
     if known is not None:
         return Outcome(known)
     imports = _check_mode(state, subject, request)
     draft = Draft(state, subject, _complete_request(request, state.latest(subject)), normalizes, is_new=not imports)
-    new = _assign_version(state, draft.version if imports else draft.inheriting(), request, imports)
+    imported = draft.as_sent if keeps_text else draft.version
+    new = _assign_version(state, imported if imports else draft.inheriting(), request, imports)
     if not imports and (failure := check_compatibility(state, draft, new, state.newest_first(subject))) is not None:
         raise ApiError(
             errors.INCOMPATIBLE,

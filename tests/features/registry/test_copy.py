@@ -12,6 +12,7 @@ from tests.support.lines import run_line
 from tests.support.manual import blocks
 from tests.support.registry import record_schema, running_registry
 from tests.support.round_trips import counting_registry_round_trips
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -104,6 +105,56 @@ def test_conflicts_stop_the_copy_before_it_writes(registries):
     assert destination.ask("GET", "/config").json["compatibilityLevel"] == "BACKWARD"
     assert destination.ask("GET", "/config/orders").json["compatibilityLevel"] == "NONE"
     assert "Nothing to copy" in copy().errors
+
+
+def test_guids_are_kept_and_what_differs_fails_the_copy(registries, node):
+    source, destination, _ = registries
+    line = f"schema copy --from {source.url} --schema-registry {destination.url}"
+    rule = {"name": "short", "kind": "CONDITION", "mode": "WRITE", "type": "CEL", "expr": "size(message) < 9"}
+    for rules in ({"domainRules": [rule]}, {}):
+        source.register("orders", {"schema": '"string"', "ruleSet": rules})
+    spaced = {"schema": '{ "type": "array", "items": "int" }', "id": 7, "version": 1}
+    for subject in ("lists", "more"):
+        source.ask("PUT", f"/mode/{subject}", {"mode": "IMPORT"})
+    assert source.ask("POST", "/subjects/lists/versions?asStored=true", spaced).status == 200
+    assert run_line(line, node.bootstrap).code == 0
+    with Registry(source.url) as old, Registry(destination.url) as new:
+        for key in (("orders", 1), ("orders", 2), ("lists", 1)):
+            version = old.annotated_version(*key)
+            assert version.guid and new.annotated_version(*key) == version
+        assert new.definition(version.guid).schema == spaced["schema"]
+
+    # An earlier copy has stored the canonical text.
+    for path in ("/subjects/lists", "/subjects/lists?permanent=true"):
+        destination.ask("DELETE", path)
+    destination.ask("PUT", "/mode/lists", {"mode": "IMPORT"})
+    assert destination.ask("POST", "/subjects/lists/versions", spaced).status == 200
+    assert source.ask("POST", "/subjects/more/versions?asStored=true", spaced).status == 200
+    done = run_line(line, node.bootstrap)
+    assert done.code == 1 and f"version 1 of more has the GUID {version.guid} in the source" in done.errors
+    assert destination.ask("GET", "/subjects/more/versions/1").json["id"] == 7
+    assert run_line(f"{line} --allow-partial", node.bootstrap).code == 0
+
+
+def test_an_association_that_is_left_out_fails_the_copy(node, tmp_path, unique):
+    topics = unique("source"), unique("destination")
+    source, destination = (
+        running_registry(tmp_path, node.bootstrap, {"kafkastore.topic": name, "schema.registry.group.id": name})
+        for name in topics
+    )
+    with source as source, destination as destination:
+        line = f"schema copy --from {source.url} --schema-registry {destination.url}"
+        for topic, subject, code in (("users", "users-value", 0), ("orders", "shop.Order", 1)):
+            source.register(subject, record_schema("Order"))
+            fields = {"resourceName": topic, "resourceType": "topic", "associationType": "value", "subject": subject}
+            key, value = (json.dumps(each) for each in ({"keytype": "ASSOC", **fields}, fields))
+            assert run_line(f"produce {topics[0]} '{value}' -k '{key}'", node.bootstrap).code == 0
+            wait_until(lambda: source.ask("GET", f"/associations/subjects/{subject}").json, "the association")  # noqa: B023
+            assert run_line(f"{line} --dry-run", node.bootstrap).code == code
+            done = run_line(line, node.bootstrap)
+            assert done.code == code and subject in destination.ask("GET", "/subjects").json
+        assert "association of shop.Order with the values of orders is not copied" in done.errors
+        assert run_line(f"{line} --allow-partial", node.bootstrap).code == 0
 
 
 def test_only_new_schemas_of_a_file_take_a_round_trip_each(registries, node, tmp_path, unique):
