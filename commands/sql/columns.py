@@ -20,6 +20,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
+from client.errors import ClientError
 from commands.sql import scalar_types
 from commands.sql.fields import FieldCounter, FieldPath, is_few
 from commands.sql.shapes import DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
@@ -103,10 +104,10 @@ class ColumnPlanner:
             lacking = self._counter.count_rows(f"not json_exists({FIELDS}, {quote(path.json_path, chr(39))})")
             self._warn(lacking, f"without {path}: NULL, because the default of a JSON Schema is not applied")
         kinds = _kinds_of(shape)
-        if shape.counts_from_zero:
-            self.warnings.append(
-                f"{path} is in a union or a recursive record, so a subscript counts from 0 and gives JSON. "
-                "For a typed list, replace all its subscripts: list_extract(LIST, 1) is the first element"
+        if shape.has_refused_subscript:
+            raise ClientError(
+                f"{path} is in a union or a recursive record, where a subscript could count from 0 or from 1. "
+                "Replace all its subscripts: list_extract(LIST, 1) is the first element"
             )
         if shape.is_opaque:
             return self._plan_json(path)

@@ -49,10 +49,6 @@ def explain_error(
     return ClientError(message + excerpt)
 
 
-def is_type_error(error: duckdb.Error) -> bool:
-    return isinstance(error, duckdb.BinderException) and not _NO_COLUMN.search(str(error))
-
-
 def describe_missing_topic(name: str, topics: Collection[str]) -> str:
     name = name.removeprefix("latest.")
     if name in topics:

@@ -9,7 +9,6 @@ import sys
 import tempfile
 from collections.abc import Iterable
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -25,7 +24,7 @@ from commands.arguments import client_of
 from commands.records.formulas import FormulaGuard
 from commands.schemas.locator import registry_of
 from commands.sql.columns import TypeOptions
-from commands.sql.errors import describe_missing_topic, explain_error, is_type_error
+from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
 from commands.sql.files import describe_guesses, is_file, load_file
 from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
@@ -128,35 +127,10 @@ class _Loader:
         context = Context(self._workspace, usage, types)
         try:
             self._load_tables(query, context)
-        except duckdb.Error as error:
-            if not (is_type_error(error) and self._retry_with_untyped_unions(query, context, error)):
-                raise
         finally:
             for warning in self._warnings:
                 print(f"WARN {escape(warning)}.", file=sys.stderr)
         return query.text
-
-    def _retry_with_untyped_unions(self, query: Query, context: Context, error: duckdb.Error) -> bool:
-        """Handles a type error in the query by loading the tables again, this time with the values of union types as
-        plain JSON. Returns whether the query is then valid.
-
-        Up to release 0.6.0, unions were always plain JSON. So a saved query may treat their values as text, for example
-        by applying LIKE to a timestamp.
-        """
-        if not any(shape.has_json_form and shape.fields for table in self._tables for shape in table.shape.walk()):
-            return False
-        typed, self._tables, self._warnings = (self._tables, self._warnings), [], []
-        try:
-            self._load_tables(query, context._replace(usage=replace(context.usage, has_typed_unions=False)))
-        except duckdb.BinderException:
-            self._tables, self._warnings = typed
-            return False
-        cause = str(error).partition("\n")[0].partition(". ")[0]
-        self._warnings.append(
-            "Unions and recursive values are read as plain JSON, whose times and decimals compare as text, because "
-            f"the query does not fit their types ({cause}). Cast the field, as in name::text"
-        )
-        return True
 
     def _load_tables(self, query: Query, context: Context) -> None:
         names = {each["table_name"] for each in query.tables}

@@ -58,16 +58,15 @@ _TEXT_TYPES: Final = {
 
 
 class _Subscripts(Enum):
-    """Whether `x[n]` counts from 0 (as in JSON) or from 1 (as in SQL lists) for the arrays inside a field.
+    """Whether a query may use `x[n]` on the arrays inside a field.
 
-    An array normally becomes an SQL list. The exception is an array inside a nested union or a recursive record. Up to
-    release 0.6.0, such an array was plain JSON, and `x[0]` was its first element. Its subscripts still count from 0, so
-    that saved queries keep their meaning.
+    In an SQL list, `x[1]` is the first element. But up to release 0.9.0, it was the second element of an array inside a
+    nested union or a recursive record. So a subscript is refused there, or a saved query would silently change.
     """
 
     UNDECIDED = auto()
-    FROM_ZERO = auto()
-    FROM_ONE = auto()
+    REFUSED = auto()
+    ALLOWED = auto()
 
     def otherwise(self, choice: _Subscripts) -> _Subscripts:
         return choice if self is _Subscripts.UNDECIDED else self
@@ -92,23 +91,14 @@ class Shape:
     Suppose that nearly all values of a field are numbers, and a few are strings. Normally the column gets a numeric
     type, and a query sees NULL for the strings. If the field is a union, the strings are valid too, and are kept.
     """
-    has_json_form: bool = False
-    """Whether the field can be loaded as plain JSON instead of as typed columns. That is possible for unions and
-    recursive records.
-
-    If a query fails with a type error, it is tried again with such fields as JSON.
-    """
     is_open: bool = False
     """Whether a schema allows any object here, so that there is no fixed set of fields."""
     is_cut: bool = False
     """Whether the object has more than FIELDS_MAX fields, so that some were not kept."""
     is_opaque: bool = False
     """Whether the field stays JSON, without its content being inspected."""
-    counts_from_zero: bool = False
-    """Whether the field is an array that is kept as JSON, rather than converted to an SQL list.
-
-    In a query, `x[0]` is then the array's first element. In an SQL list, the first element would be `x[1]`.
-    """
+    has_refused_subscript: bool = False
+    """Whether the field is an array on which the query uses `x[n]`, although `_Subscripts` forbids that."""
     has_unused_default: bool = False
     """Whether a JSON Schema declares a default value for the field.
 
@@ -179,14 +169,13 @@ def add_schema(
         shape.is_open = True
         return True
     is_recursive = bool(depth) and _is_unnamed_recursion(field_, usage, depth)
-    shape.has_json_form |= is_recursive
     if depth >= DEPTH_MAX or (is_recursive and (field_.usage.is_json or not field_.usage.next_steps)):
         shape.is_opaque = True
     elif kind is Kind.RECORD:
-        inner = subscripts.otherwise(_Subscripts.FROM_ZERO) if is_recursive else subscripts
+        inner = subscripts.otherwise(_Subscripts.REFUSED) if is_recursive else subscripts
         return _add_fields(shape, field_.members, usage, depth, inner)
-    elif kind is Kind.ARRAY and subscripts is _Subscripts.FROM_ZERO and SUBSCRIPT in field_.usage.next_steps:
-        shape.is_opaque = shape.counts_from_zero = True
+    elif kind is Kind.ARRAY and subscripts is _Subscripts.REFUSED and SUBSCRIPT in field_.usage.next_steps:
+        shape.is_opaque = shape.has_refused_subscript = True
     elif kind is Kind.ARRAY:
         shape.element = shape.element or Shape()
         return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1, subscripts)
@@ -208,20 +197,17 @@ def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth
 def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int, subscripts: _Subscripts) -> bool:
     layout, is_open = union.layout, False
     shape.is_union = True
-    shape.has_json_form |= layout is not None or not depth
-    if not depth and union.type.kind is Kind.UNION and not usage.has_typed_unions:
-        return True
     in_records = subscripts
     if union.type.kind is Kind.UNION and not depth:
-        in_records = _Subscripts.FROM_ONE
+        in_records = _Subscripts.ALLOWED
     elif union.type.kind is Kind.UNION and not (union.is_json and usage.steps_into(union.path[-1])):
-        in_records = subscripts.otherwise(_Subscripts.FROM_ZERO)
+        in_records = subscripts.otherwise(_Subscripts.REFUSED)
     if layout and layout.is_struct:
         for branch, named in union.branches.values():
             fields = branch.members if branch.type.kind is Kind.RECORD else {}
             fields = {name: each for name, each in fields.items() if name not in layout.hidden_fields}
             is_open |= _add_fields(shape, fields, usage, depth, in_records)
-            is_open |= _add_fields(shape, named, usage, depth, _Subscripts.FROM_ONE)
+            is_open |= _add_fields(shape, named, usage, depth, _Subscripts.ALLOWED)
     elif layout and depth and (has_containers(union.type) or layout.branch_names):
         shape.is_opaque = True
     else:

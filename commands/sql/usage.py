@@ -48,11 +48,6 @@ class Usage:
     """The column and field names in the letter case in which the query writes them."""
     accesses: set[Access] = field(default_factory=set)
     """The columns and nested fields that the query uses, each as a path such as `customer.city`."""
-    has_typed_unions: bool = True
-    """Whether unions and recursive records are converted to SQL types.
-
-    If False, they stay plain JSON. That is the fallback for a query that fails with the SQL types.
-    """
 
     def uses(self, path: Sequence[str]) -> bool:
         """Whether the query's result may depend on the field at `path`, such as `("customer", "city")`."""
@@ -95,7 +90,7 @@ class FieldUsage(NamedTuple):
         A cast of the field counts as needing JSON, because casting a struct to text would not give JSON.
         """
         is_cast = any(each.is_cast and not each.steps for each in self.accesses)
-        return is_cast or not self.query.has_typed_unions or any(each.is_json for each in self.accesses)
+        return is_cast or any(each.is_json for each in self.accesses)
 
     def member(self, name: str) -> FieldUsage:
         reaching = {each for each in self.accesses if each.steps and each.steps[0].lower() == name.lower()}

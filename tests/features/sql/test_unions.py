@@ -85,7 +85,6 @@ def test_a_branch_is_selected_by_its_name(events):
         ("select sum(e.cents::int) from in_field", 300),
         ("select max(e->>'sold') from in_field", "2026-03-02T15:00:00.000Z"),
         ("""select count(e.sold) from in_field where e::text like '%"tags":[]%'""", 2),
-        ("select count(e.tags[0]) from in_field", 1),
         ("""select count(*) from in_field where e.sold = '"2026-03-02T15:00:00.000Z"'""", 1),
     ],
 )
@@ -93,25 +92,32 @@ def test_queries_that_treat_a_union_as_json_keep_their_answers(events, query, ex
     assert events.rows(query) == [[expected]]
 
 
+def read_first(sql, query):
+    """Returns the first value, or None if the query's subscript is refused."""
+    if sql.run(query)[0] == 0:
+        return sql.rows(query)[0][0]
+    assert "list_extract(LIST, 1) is the first element" in sql.errors
+    return None
+
+
 @pytest.mark.parametrize(
     ("query", "expected"),
     [
-        ("select e.tags[1] from in_field", "b"),
-        ("select e.tags[_offset + 1] from in_field", "b"),
-        ("select x[1] from (select _offset, e.tags x from in_field)", "b"),
-        ("select l[1].tags[1] from in_list", "b"),
-        ("select m['k'].tags[1] from in_map", "b"),
-        ("select u.e.tags[1] from in_union", "b"),
+        ("select e.tags[1] from in_field", None),
+        ("select e.tags[_offset + 1] from in_field", None),
+        ("select x[1] from (select _offset, e.tags x from in_field)", None),
+        ("select l[1].tags[1] from in_list", None),
+        ("select m['k'].tags[1] from in_map", None),
+        ("select u.e.tags[1] from in_union", None),
         ("select tags[1] from in_root", "a"),
         ("select e.Sold.tags[1] from in_field", "a"),
     ],
 )
-def test_a_subscript_counts_as_in_0_6_0(events, query, expected):
-    assert events.rows(f"{query} order by _offset")[0] == [expected]
-    assert ("counts from 0" in events.errors) == (expected == "b")
+def test_a_subscript_that_has_counted_from_0_is_refused(events, query, expected):
+    assert read_first(events, f"{query} order by _offset") == expected
 
 
-def test_a_subscript_counts_as_in_0_6_0_in_other_nested_values(sql):
+def test_a_subscript_that_has_counted_from_0_is_refused_in_other_nested_values(sql):
     tagged = {"tags": ["a", "b"]}
     tree = record("Tree", tags=TAGS, kids={"type": "array", "items": "Tree"})
     either = {
@@ -127,20 +133,21 @@ def test_a_subscript_counts_as_in_0_6_0_in_other_nested_values(sql):
             "AVRO",
             tree,
             {**tagged, "kids": [{**tagged, "kids": []}]},
-            {"kids[1].tags[1]": "b", "tags[1]": "a"},
+            {"kids[1].tags[1]": None, "tags[1]": "a"},
         ),
-        ("json", "JSON", {"properties": {"e": either}}, {"e": tagged}, {"e['tags'][1]": "b", "e.tags[1]": "a"}),
+        ("json", "JSON", {"properties": {"e": either}}, {"e": tagged}, {"e['tags'][1]": None, "e.tags[1]": "a"}),
         ("root", "AVRO", events, {"e": tagged}, {"e.tags[1]": "a"}),
     ):
         sql.fill_with_schemas(f"subscript_{topic}", language, [(json.dumps(schema), [value])])
-        assert {each: sql.rows(f"select {each} from subscript_{topic}")[0][0] for each in expected} == expected
+        assert {each: read_first(sql, f"select {each} from subscript_{topic}") for each in expected} == expected
 
 
-def test_a_query_that_needs_a_time_as_text_runs_with_a_warning(events):
+def test_a_query_that_needs_a_time_as_text_must_cast_it(events):
     values = [{"cents": 1, "sold": "2026-03-02T08:00:00Z", "tags": []}]
     events.fill_with_schemas("as_text", "AVRO", [(json.dumps([FIRST, *OTHERS]), values)])
-    assert events.rows("select count(*) from as_text where sold like '2026-03-02T%'") == [[1]]
-    assert events.errors.count("WARN") == 1 and "are read as plain JSON" in events.errors
+    assert events.run("select count(*) from as_text where sold like '2026-03-02%'")[0] == 1
+    assert "TIMESTAMP" in events.errors
+    assert events.rows("select count(*) from as_text where sold::text like '2026-03-02%'") == [[1]]
     assert events.run("select sum(sold) from as_text")[0] == 1 and "sum(TIMESTAMP" in events.errors
     assert events.run("select e.totl from in_field")[0] == 1 and "did you mean total?" in events.errors
 
