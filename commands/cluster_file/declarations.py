@@ -26,7 +26,7 @@ from commands.secret_files import read_password
 from config.apply_messages import HISTORY_KEY
 from config.definition import ConfigError, Type, parse_type
 from config.migration import SOURCE_KEY
-from config.restore_keys import GENERATION, READ_ONLY, RESTORE_EPOCH
+from config.restore_keys import RESTORE_KEYS
 from protocol.acls import WILDCARD, Permission
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS
@@ -45,7 +45,7 @@ USER_KEYS: Final = ("password-env", "password-file", "mechanisms")
 ACL_KEYS: Final = ("allow", "deny", "from")
 STATE_KEYS: Final = frozenset(
     {
-        *(GENERATION, READ_ONLY, HISTORY_KEY, SOURCE_KEY),
+        *(*RESTORE_KEYS, HISTORY_KEY, SOURCE_KEY),
         *("barnabas.compatible.release", "barnabas.retention.paused", "barnabas.tiered.accept.store"),
         *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
     }
@@ -152,8 +152,6 @@ def read_declarations(file: str) -> Declarations:
     sections = dict.fromkeys(SECTIONS, empty) | document._replace(content=used).entries("the file", SECTIONS)
     found.cluster = _settings("cluster", sections["cluster"])
     found.warnings = list(dict.fromkeys(find_variables(document._replace(content=used))))
-    if found.cluster.values.pop(RESTORE_EPOCH, None):  # Release 0.2.0 exported it.
-        found.warnings.append(f"{found.cluster.place}: {RESTORE_EPOCH} is ignored: only `barnabas restore` sets it")
     similar: dict[str, str] = {}
     for name, value in sections["topics"].entries("topics").items():
         if problem := topic_name_problem(name) or (name in INTERNAL_TOPICS and f"{name} is an internal topic"):

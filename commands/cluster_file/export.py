@@ -48,7 +48,7 @@ from commands.cluster_file.inherited import InheritedSettings
 from commands.cluster_file.omissions import Omissions
 from commands.cluster_file.topics import CLUSTER, replica_counts
 from common.listing import some_of
-from config.restore_keys import RESTORE_KEYS, TAKE_OVER
+from config.restore_keys import TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
 from protocol.constants import LATEST as END
 from protocol.features import GROUP_VERSION
@@ -144,7 +144,7 @@ class Exporter:
     def _config(self, kind: str, owner: str, entries: Iterable[Entry]) -> dict[str, object]:
         found: dict[str, object] = {}
         for each in sorted(entries, key=lambda each: each.name):
-            if SOURCES.get(each.config_source) == kind and each.name not in (*STATE_KEYS, *RESTORE_KEYS, TAKE_OVER):
+            if SOURCES.get(each.config_source) == kind and each.name not in (*STATE_KEYS, TAKE_OVER):
                 try:
                     text = parse_setting(kind, each.name, Value(each.value or "", owner))
                 except FileError as error:

@@ -120,8 +120,8 @@ def _read_password(file: Path) -> str:
 def _write_client(folder: _ClientFolder, user: str, password: str) -> None:
     """Writes a user's client settings in two layouts.
 
-    One layout is a subfolder with the files that `barnabas client` writes. The other layout has the files that release
-    0.4.0 wrote, such as USER.properties.
+    One layout is a subfolder with the files that `barnabas client` writes. The other layout has single files, such as
+    USER.properties, which stores the password.
     """
     ca_file = folder.client_path / user / CA_FILE
     first = build_client_files(folder.access, user, password, ca_file, version=1)

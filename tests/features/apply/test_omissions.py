@@ -128,6 +128,6 @@ def test_a_variable_gets_a_warning_except_in_a_schema(read):
     assert f"cluster.yaml:3: {NOT_EXPANDED}" in warning
 
 
-def test_the_state_of_a_restore_in_an_old_export_is_ignored(read):
-    wanted = read("cluster: {config: {barnabas.restore.leader.epoch: 1000}}")
-    assert wanted.cluster.values == {} and "is ignored" in wanted.warnings[0]
+def test_the_state_of_a_restore_is_refused(read):
+    with pytest.raises(FileError, match=r"barnabas\.restore\.leader\.epoch"):
+        read("cluster: {config: {barnabas.restore.leader.epoch: 1000}}")
