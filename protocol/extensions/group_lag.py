@@ -77,9 +77,5 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     unmeasured: str | None = None
     """A partition in which several consecutive attempts to sample the group's lag have failed, if any."""
     has_verdict: bool = False
-    """Whether the group coordinator itself monitors this group for records that stay unread for too long.
-
-    If True, the coordinator reports any such records in a separate list (`group_backlog.py`). If False, the client must
-    judge the group by the lag values.
-    """
+    """Always True. Only the watcher of 0.9.0 reads it, and would otherwise not resolve its alerts of stuck groups."""
     partitions: dict[str, TimeLag] = {}

@@ -108,8 +108,7 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     scram_iterations: dict[str, int] | None = None
     """For a failed login: the iteration count of each of the user's SCRAM credentials, by mechanism name.
 
-    Empty if the user has no SCRAM credentials, as with a PLAIN user. None if the broker runs release 0.5, which does
-    not report these counts.
+    Empty if the user has no SCRAM credentials, as with a PLAIN user. None for any other kind of refusal.
     """
     detail: str = ""
     """More information on why a group has rejected a member.

@@ -79,7 +79,7 @@ def _lacks_leaders(status: BackupStatus) -> bool:
 
 def _choose_remedy(status: BackupStatus) -> str:
     if status.reason.startswith(BackupReason.AWAITS_CHOSEN_RECORDS):
-        return "wait for their upload. It needs a release after 0.6 on the broker with the lowest id"
+        return "wait for their upload"
     return _REMEDIES.get(status.state, "check the brokers' logs")
 
 

@@ -16,7 +16,6 @@ from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from admin.diagnosis.unowned_partitions import REMEDY, find_long_unowned
-from client.time_lag import age_text
 from common.quantities import duration_text
 from protocol.extensions.group_backlog import LIMIT_KEY, Backlog, BacklogKind
 from protocol.extensions.group_lag import Progress
@@ -53,17 +52,6 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             group=group,
         )
     for each in snapshot.lags:
-        if each.total.progress is Progress.STUCK and each.group not in backlogs:  # As from a node of release 0.4.
-            yield Finding(
-                kinds.GROUP_STUCK,
-                Severity.NOTE,
-                f"the group {each.group} is stuck: it has members and unread records, and its offset in {each.slowest} "
-                f"has not moved for {age_text(each.total.moved)}",
-                advise(
-                    f"{_FIND_CONSUMER}. For details", suggest_command(snapshot, "explain", "group", names=[each.group])
-                ),
-                group=each.group,
-            )
         if each.total.retention_used >= RETENTION_USED:
             topic = each.expiring.rpartition("-")[0]
             yield Finding(
@@ -129,5 +117,3 @@ def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
             has_members = lag.progress is not Progress.NO_MEMBERS
             if has_members or not lag.moved.is_lower_bound:
                 yield kinds.GROUP_NEAR_RETENTION, "", each.group
-            if not each.has_verdict and lag.progress in (Progress.UNKNOWN, Progress.FALLING_BEHIND):
-                yield kinds.GROUP_STUCK, "", each.group

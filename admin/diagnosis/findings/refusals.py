@@ -1,6 +1,6 @@
 """Reports requests and records that the brokers keep refusing or dropping.
 
-Only Barnabas brokers newer than release 0.4 report their refusals. Apache Kafka brokers do not.
+Apache Kafka brokers do not report their refusals.
 """
 
 from __future__ import annotations
@@ -168,10 +168,10 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
         return text, remedy  # The nodes' own files have these passwords too.
     by_hand = command("user", "password", names=[user])
     by_client = f"sudo barnabas client {shell_quote(user)} --new-password"
-    iterations = next((each.scram_iterations for each in rows if each.scram_iterations is not None), None)
-    if iterations == {}:
+    iterations = rows[0].scram_iterations
+    if not iterations:
         return text, f"{remedy}. The user has no SCRAM password: that of PLAIN is in the brokers' JAAS configuration"
-    if iterations is not None and SCRAM_SHA_512.name not in iterations:  # `user password` adds no mechanism.
+    if SCRAM_SHA_512.name not in iterations:  # `user password` adds no mechanism.
         delete, create = (command("user", each, names=[user]) for each in ("delete", "create"))
         recreate = advise(
             f"The user has no password for {SCRAM_SHA_512.name}, the only mechanism after `init`. If the application "
@@ -180,12 +180,7 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
         )
         remedy = join_steps(remedy, recreate, "Otherwise the application must use SCRAM-SHA-256")
     lost = "If the password is lost, make a new one for all applications of this user"
-    if iterations is None and has_client_folders:  # Release 0.5 does not say which command has set the password.
-        renew = join_steps(
-            advise(lost, by_client), advise("If that fails, because the password was set by hand", by_hand)
-        )
-    else:
-        renew = advise(lost, by_client if has_client_folders and is_generated_password(iterations or {}) else by_hand)
+    renew = advise(lost, by_client if has_client_folders and is_generated_password(iterations) else by_hand)
     return text, join_steps(remedy, renew)
 
 

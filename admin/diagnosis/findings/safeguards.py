@@ -9,8 +9,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
-from msgspec.structs import replace
-
 from admin.backup_status import STATUS_KEYS
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
@@ -265,8 +263,6 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.REMOTE_SEGMENTS_SHARED: (Severity.WARNING, _end_sharing),
 }
 assert REMEDIES.keys() == set(Reason)
-_BLOCKED_IN_0_3: Final = "readers of this replica stop at"
-"""A phrase in the reports of release 0.3 brokers. It means that consumers cannot read a replica past some offset."""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
 
 
@@ -277,8 +273,6 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         for each in broker.safeguards:
             if each.reason == Reason.REPLICAS_DIFFER and each.subject in with_sides:
                 continue  # `differences.py` reports it.
-            if each.blockage is None and each.detail.startswith(_BLOCKED_IN_0_3):
-                each = replace(each, blockage=Blockage())
             by_reason[each.reason, each.blockage is not None].append((broker.id, each))
     for (reason, blocks_clients), active in by_reason.items():
         severity, remedy = REMEDIES.get(reason, _OF_LATER_RELEASE)

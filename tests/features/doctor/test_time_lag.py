@@ -114,7 +114,7 @@ def test_a_stuck_group_in_every_command(cluster, run, join):
         assert "stuck" in run(f"{line} --table")
     assert "The oldest unread record is" in run("explain group orders --table")
     doctor = "doctor --ignore internal-topic-replicas --ignore disk-*"
-    assert '"kind": "group-stuck", "severity": "note"' in run(doctor)
+    wait_until(lambda: '"kind": "group-stuck", "severity": "note"' in run(doctor))
     assert "Nothing else is wrong" in run(f"{doctor} --table")
     assert run(f"{doctor} --table").splitlines()[-1].startswith("Applications have ")
     assert "group-near-retention" not in run(doctor)

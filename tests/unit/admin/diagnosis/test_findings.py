@@ -507,18 +507,17 @@ def test_three_replicas_of_which_one_may_acknowledge_get_a_note(min_isr, expecte
 
 
 @pytest.mark.parametrize(
-    ("blockage", "detail", "advice"),
+    ("blockage", "advice"),
     [
-        (Blockage(is_only_replica=True, trim_offset=70), "why", {"fsck", "--before=70"}),
-        (Blockage(is_only_replica=True), "why", {"fsck"}),
-        (Blockage(), "why", {"fsck", "other replicas"}),
-        pytest.param(None, "readers of this replica stop at 5", {"fsck", "other replicas"}, id="release 0.3"),
+        (Blockage(is_only_replica=True, trim_offset=70), {"fsck", "--before=70"}),
+        (Blockage(is_only_replica=True), {"fsck"}),
+        (Blockage(), {"fsck", "other replicas"}),
     ],
 )
-def test_missing_records_are_critical_if_they_block_clients(blockage, detail, advice):
+def test_missing_records_are_critical_if_they_block_clients(blockage, advice):
     snapshot = healthy()
     safeguard("records-missing", "orders-1")(snapshot)
-    blocked = Safeguard(reason="records-missing", subject="orders-0", detail=detail, blockage=blockage)
+    blocked = Safeguard(reason="records-missing", subject="orders-0", detail="why", blockage=blockage)
     at(snapshot, 2).safeguards.append(blocked)
     critical, warning = findings(snapshot)
     assert (critical.severity, warning.severity) == (Severity.CRITICAL, Severity.WARNING)

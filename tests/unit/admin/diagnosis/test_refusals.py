@@ -48,7 +48,6 @@ def test_a_client_cannot_choose_a_wildcard_for_the_command(name):
         ({"SCRAM-SHA-512": GENERATED_ITERATIONS}, ["client"]),
         ({"SCRAM-SHA-512": 4096}, ["user"]),
         pytest.param({}, [], id="PLAIN"),
-        pytest.param(None, ["client", "user"], id="release 0.5"),
     ],
 )
 def test_a_new_password_comes_from_the_command_that_has_set_the_old_one(iterations, expected):

@@ -47,9 +47,10 @@ def test_a_filling_disk(hours, free_gb, is_filling):
     assert watched_notes(snapshot) == ["disk-filling"] * is_filling
 
 
-def with_lag(total, **more):
+def with_lag(total, backlog=None, **more):
     snapshot = healthy()
     snapshot.lags = [GroupLag(group="shop", total=total, slowest="orders-0", expiring="orders-0", **more)]
+    snapshot.backlogs = [Backlog("shop", backlog, "orders", 0, 900, 900)] if backlog else []
     return snapshot
 
 
@@ -70,16 +71,17 @@ def test_retention_and_checks_that_could_not_run():
 
 
 def test_a_new_coordinator_does_not_rule_out_the_problems_of_a_group():
-    before = evaluate_snapshot(with_lag(TimeLag(Progress.STUCK, Age(900), Age(900), 0.9)), ())
+    before = evaluate_snapshot(with_lag(TimeLag(Progress.STUCK, Age(900), Age(900), 0.9), BacklogKind.STUCK), ())
     keys = {each.key for each in before.problems}
     assert len(keys) == 2
-    assert keys <= evaluate_snapshot(with_lag(TimeLag(Progress.UNKNOWN, Age(9, True), Age(9, True))), ()).undecided
+    unsampled = with_lag(TimeLag(Progress.UNKNOWN, Age(9, True), Age(9, True)), BacklogKind.UNDECIDED)
+    assert keys <= evaluate_snapshot(unsampled, ()).undecided
     assert not keys & evaluate_snapshot(with_lag(TimeLag(Progress.KEEPING_UP, Age(0), Age(9, True))), ()).undecided
 
 
 def test_the_verdict_of_a_coordinator_ends_the_problem_of_a_group_that_is_behind():
-    [before] = evaluate_snapshot(with_lag(TimeLag(Progress.STUCK, Age(900), Age(900))), ()).problems
-    after = with_lag(TimeLag(Progress.FALLING_BEHIND, Age(910, True), Age(910, True)), has_verdict=True)
+    [before] = evaluate_snapshot(with_lag(TimeLag(Progress.STUCK, Age(900), Age(900)), BacklogKind.STUCK), ()).problems
+    after = with_lag(TimeLag(Progress.FALLING_BEHIND, Age(910, True), Age(910, True)))
     assert before.key not in evaluate_snapshot(after, ()).undecided
 
 
