@@ -59,7 +59,7 @@ def _read(file: Path) -> bytes:
 
 
 def _entries(data: bytes) -> Iterator[FileProperty]:
-    text, is_utf_8 = decode_text(data, "properties file")
+    text, encoding = decode_text(data, "properties file")
     nul = text.find("\0")
     if nul >= 0:
         line = text.count("\n", 0, nul) + 1
@@ -68,7 +68,7 @@ def _entries(data: bytes) -> Iterator[FileProperty]:
     if markup:
         raise ConfigError(f"this is {markup}, and not a properties file with a line KEY=VALUE for each setting")
     by_kafka: dict[int, str] = {}
-    if is_utf_8 and not text.isascii():
+    if encoding.startswith("utf-8") and not text.isascii():
         by_kafka = {
             entry.line: keep_path_bytes(entry.key, entry.value) for entry in parse_properties(data.decode("latin-1"))
         }

@@ -25,6 +25,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
+from common.text_encoding import decode_bytes
 from credentials.allowed_resources import TIMEOUT_S, NewContext, check_url, fetch, reader
 from credentials.errors import AuthenticationError, CredentialsError
 from credentials.issuers import issuer_context
@@ -154,7 +155,7 @@ class BearerSource:
         context = partial(issuer_context, sasl)
         if url.startswith("file:"):
             read = reader(url, sasl.read, context)
-            return lambda: read().decode("utf-8-sig", "replace").strip()
+            return lambda: decode_bytes(read(), "replace")[0].strip()
         scope = sasl.text(OAUTHBEARER, "sasl.oauthbearer.scope") or options.get("scope")
         form = {} if scope is None else {"scope": scope}
         headers = {"Content-Type": "application/x-www-form-urlencoded"}

@@ -10,11 +10,11 @@ used module names to run their own code. Counterparts: JaasConfig, JaasContext, 
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
+from common.text_encoding import decode_bytes
 from credentials.errors import CredentialsError
 
 PLAIN: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -74,12 +74,7 @@ def text_of_file(data: bytes) -> str:
 
     Java reads only UTF-8, but this function also accepts other encodings that text editors use.
     """
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return data.decode("utf-16", "replace")
-    try:
-        return data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        return data.decode("latin-1")
+    return decode_bytes(data, "replace")[0]
 
 
 def as_property(module: LoginModule) -> str:

@@ -19,6 +19,7 @@ import yaml
 
 from client.errors import ClientError
 from client.name_matching import did_you_mean
+from common.text_encoding import LATIN_1
 from config.definition import ConfigError
 from config.text_file import decode_text
 
@@ -90,13 +91,12 @@ def read_document(file: str) -> Value:
             data = source.read(BYTES_MAX + 1)
         if len(data) > BYTES_MAX:
             raise ConfigError(f"it has more than {BYTES_MAX >> 20} MB")
-        text, is_utf_8 = decode_text(data, "YAML file")
+        text, encoding = decode_text(data, "YAML file")
     except OSError as error:
         raise FileError(f"{file} cannot be read: {error.strerror}") from None
     except ConfigError as error:
         raise FileError(f"{file}: {error}") from None
-    is_guessed = not is_utf_8 and text.encode("latin-1", "replace") == data and b"\0" not in data
-    return parse_document(text.rstrip("\x1a"), file, is_ascii_only=is_guessed)
+    return parse_document(text.rstrip("\x1a"), file, is_ascii_only=encoding == LATIN_1)
 
 
 def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Value:

@@ -34,6 +34,7 @@ from commands.cluster_file.topics import MAY_DELETE, BrokerUnavailableError, ret
 from commands.connecting.connection import read_properties
 from commands.connecting.target import COMMAND_CONFIG, SCHEMA_REGISTRY
 from common.channel import receive_from_node, send_to_node
+from common.text_encoding import decode_bytes
 from config.apply_messages import HISTORY_KEY, Action, ApplyReport, ApplyRequest, FileContent, PeerRequest
 from credentials.outgoing import OPEN
 from protocol.errors import ErrorCode
@@ -81,8 +82,8 @@ def _possible_keys(file: str) -> list[str]:
     for example in an ACL, is not returned.
     """
     try:
-        with open(file, encoding="utf-8", errors="replace") as source:
-            text = re.sub(r"(?m)(^|\s)#.*|[\"']", "", source.read(BYTES_MAX))
+        with open(file, "rb") as source:
+            text = re.sub(r"(?m)(^|\s)#.*|[\"']", "", decode_bytes(source.read(BYTES_MAX), "replace")[0])
     except OSError:
         return []
     words = re.findall(r"(\n[ \t]*)?([\w.-]+)([ \t]*:)?", text)

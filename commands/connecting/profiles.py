@@ -14,6 +14,7 @@ from typing import Final
 
 from client.errors import ClientError
 from client.name_matching import did_you_mean
+from common.text_encoding import decode_bytes
 
 NO_PROFILE: Final = "none"
 """The reserved name that selects no profile."""
@@ -56,7 +57,7 @@ def current_profile() -> str | None:
     if not os.path.exists(path):  # also if a service user cannot enter the home folder that it has inherited
         return None
     try:
-        return path.read_text(encoding="utf-8-sig", errors="replace").strip() or None
+        return decode_bytes(path.read_bytes(), "replace")[0].strip() or None
     except OSError as error:
         raise ClientError(f"{path} cannot be read: {error.strerror}") from None
 

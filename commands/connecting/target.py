@@ -22,6 +22,7 @@ from commands.connecting.connection import client_properties, node_file, read_pr
 from commands.connecting.profiles import NO_PROFILE, current_profile, find_profile
 from commands.terminal.rows import warn
 from common.node_folder import SYSTEM_FOLDER
+from common.text_encoding import decode_bytes
 
 BOOTSTRAP: Final = "BARNABAS_BOOTSTRAP_SERVER"
 COMMAND_CONFIG: Final = "BARNABAS_COMMAND_CONFIG"
@@ -189,7 +190,7 @@ def _saved_connection() -> Target:
 def _system_file() -> Target:
     path = SYSTEM_DIRECTORY / ADMIN_FILE
     try:
-        is_generated = path.read_text(encoding="utf-8-sig", errors="replace").startswith(GENERATED_HEADER)
+        is_generated = decode_bytes(path.read_bytes(), "replace")[0].startswith(GENERATED_HEADER)
     except PermissionError:
         return Target(hint=f"You may not read {path}. For this host's cluster, use sudo or join the group `barnabas`.")
     except OSError:

@@ -59,16 +59,16 @@ class StoppableInput:
             pass
         return self._take(min(size, len(self._read)))
 
-    def skip(self, mark: bytes) -> bool:
-        """Consumes the bytes `mark` if they come next in the input. Returns whether they were there."""
-        while len(self._read) < len(mark) and mark.startswith(self._read) and self._read_more():
-            pass
-        return self._read.startswith(mark) and bool(self._take(len(mark)))
-
     def peek(self, size: int, /) -> bytes:
         """Returns up to `size` bytes without consuming them. Waits for input only if no byte is available yet."""
         if not self._read:
             self._read_more()
+        return bytes(self._read[:size])
+
+    def peek_line(self, size: int, /) -> bytes:
+        """Like `peek`, but waits for `size` bytes or the end of a line."""
+        while len(self._read) < size and b"\n" not in self._read and self._read_more():
+            pass
         return bytes(self._read[:size])
 
     def _read_more(self) -> bool:

@@ -8,14 +8,8 @@ from typing import Final, Protocol
 
 from client.errors import ClientError
 from commands.records.scanner import RECORD_BYTES_MAX, Source
+from common.text_encoding import MARKED, detect_encoding
 
-_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
 _NOT_TEXT: Final = {
     b"\x1f\x8b": "compressed: pipe it through `gunzip`",
     b"PK\x03\x04": "a workbook or a ZIP archive: save the sheet as CSV",
@@ -28,11 +22,11 @@ _NOT_TEXT: Final = {
 class Stream(Source, Protocol):
     signal: int | None
 
-    def skip(self, mark: bytes) -> bool:
-        """Consumes the bytes `mark` if they come next in the input. Returns whether they were there."""
-
     def peek(self, size: int, /) -> bytes:
         """Returns up to `size` bytes without consuming them. Blocks only until one byte is available."""
+
+    def peek_line(self, size: int, /) -> bytes:
+        """Like `peek`, but waits for `size` bytes or the end of a line."""
 
 
 def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
@@ -41,16 +35,18 @@ def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
     If `is_text` is set, the function also detects UTF-16 without a byte order mark, and raises ClientError for a known
     binary file format.
     """
+    start = stream.peek_line(8)
+    encoding: str = detect_encoding(start)
     # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
-    marks = (each for each in _MARKS if is_text or each[0][0])
-    encoding = next((name for mark, name in marks if stream.skip(mark)), charset)
-    if is_text and encoding is None:
-        start = stream.peek(8)
-        if cause := next((cause for mark, cause in _NOT_TEXT.items() if start.startswith(mark)), None):
-            raise ClientError(f"The input is {cause}")
-        if len(start) > 1 and start[:2].count(0) == 1:
-            encoding = "utf-16-le" if start[0] else "utf-16-be"
-    return stream if encoding in (None, "utf-8") else _Transcoder(stream, encoding)
+    is_marked = encoding in MARKED and (is_text or start[0] != 0)
+    if not is_marked and (charset or not is_text):
+        encoding = charset or "utf-8"
+    elif cause := next((cause for magic, cause in _NOT_TEXT.items() if start.startswith(magic)), None):
+        raise ClientError(f"The input is {cause}")
+    elif encoding == "utf-8-sig":
+        stream.exactly(len(codecs.BOM_UTF8))
+        return stream
+    return stream if encoding == "utf-8" else _Transcoder(stream, encoding)
 
 
 def lines_of(source: Source) -> Iterator[bytes]:

@@ -16,6 +16,7 @@ from commands.setup.default_changes import Upgrade, format_header, plan_upgrade,
 from commands.setup.environment_file import read_lines, read_variables, set_variables
 from commands.setup.plan import SetupError
 from commands.setup.unit_file import edit_unit, parse_unit
+from common.text_encoding import LATIN_1, decode_bytes
 from common.version import __version__
 from config.checks import find_key
 from config.property_file import read_text
@@ -140,8 +141,8 @@ def encode_settings(file: Path, text: str) -> bytes:
     Such a file stays in Latin-1. Apache Kafka reads Latin-1, so changing the file's encoding would change the non-ASCII
     values that are already in the file.
     """
-    is_latin_1 = file.suffix == ".properties" and read_text(file) == file.read_bytes().decode("latin-1")
-    return text.encode("latin-1" if is_latin_1 else "utf-8")
+    is_latin_1 = file.suffix == ".properties" and decode_bytes(file.read_bytes())[1] == LATIN_1
+    return text.encode(LATIN_1 if is_latin_1 else "utf-8")
 
 
 def _describe_upgrade(

@@ -45,8 +45,8 @@ class _File(io.BufferedReader):
     def exactly(self, size: int, /) -> bytes:
         return self.read(size)
 
-    def skip(self, mark: bytes) -> bool:
-        return self.peek(len(mark)).startswith(mark) and bool(self.read(len(mark)))
+    def peek_line(self, size: int, /) -> bytes:
+        return self.peek(size)
 
 
 def is_file(name: str) -> bool:

@@ -87,7 +87,7 @@ def test_an_unreadable_administrators_file_is_explained(monkeypatch, capsys):
 
     monkeypatch.setattr(target, "DEFAULT_BOOTSTRAP", "127.0.0.1:1")
     with monkeypatch.context() as patch:
-        patch.setattr(Path, "read_text", deny)  # Modes do not stop root.
+        patch.setattr(Path, "read_bytes", deny)  # Modes do not stop root.
         unreadable = resolve_target()
     monkeypatch.setattr(target, "_system_file", lambda: unreadable)
     assert main(["consume", "orders", "-X", "default.api.timeout.ms=100"]) == 1

@@ -34,8 +34,7 @@ class Input(MemorySource):
     def peek(self, size):
         return self._text[self._at : self._at + min(size, 5)]
 
-    def skip(self, mark):
-        return self._text.startswith(mark, self._at) and bool(self.exactly(len(mark)))
+    peek_line = peek
 
 
 class Encoder:

@@ -46,10 +46,17 @@ def test_texts_end_where_they_are_said_to(pipe: tuple[int, int]) -> None:
     reader, writer = pipe
     source = StoppableInput(reader)
     os.write(writer, b"\xef\xbb\xbfa--b-")
-    assert not source.skip(b"\xff\xfe") and source.skip(b"\xef\xbb\xbf")
+    assert source.peek_line(3) == source.exactly(3) == b"\xef\xbb\xbf"
     assert source.until(b"--", 100) == b"a--"
     os.write(writer, b"-cd")
     os.close(writer)
     assert [source.until(b"--", 100), source.exactly(1), source.exactly(5)] == [b"b--", b"c", b"d"]
-    assert not source.skip(b"d") and source.until(b"--", 100) == b""
+    assert source.peek_line(3) == source.until(b"--", 100) == b""
     assert source.count == 11
+
+
+def test_peeking_waits_for_a_mark_in_pieces_but_not_beyond_a_line(pipe: tuple[int, int], monkeypatch) -> None:
+    monkeypatch.setattr("commands.records.stoppable_input.CHUNK_BYTES", 1)
+    reader, writer = pipe
+    os.write(writer, b"\xef\xbb\xbfa\n")
+    assert StoppableInput(reader).peek_line(8) == b"\xef\xbb\xbfa\n"
