@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
+from admin.diagnosis.remedy import Command, as_root
 from client.availability.rules import Allowances, Liveness, find_obstacles
 from common.machines import Machine, group_by_machine
 
@@ -27,7 +28,7 @@ def choose_new_voter(machines: Mapping[int, Machine], voters: Collection[int], c
     return min((each for each in candidates if machines.get(each, each) not in taken), default=None)
 
 
-def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> tuple[str, str]:
+def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> tuple[str, Command]:
     """Returns how to make `node` a voter: a phrase such as `on a new machine`, and the command to run there.
 
     If `node` is None, the advice is to add a new machine. `is_generated` says that `barnabas init` set up the cluster.
@@ -36,14 +37,16 @@ def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_ge
         machine = "another machine" if node is None else f"the machine of node {node}"
         return (
             f"on {machine}, once a controller runs there, with that controller's file",
-            "barnabas cluster add-controller --command-config FILE",
+            Command("barnabas cluster add-controller --command-config FILE", ("FILE",), needs_quorum=True),
         )
     if node is None:
-        return "on a new machine", "sudo barnabas join ID HOST --key cluster.key --vote"
-    return f"on the machine of node {node}", f"sudo barnabas join {node} {hosts.get(node) or 'HOST'} --vote"
+        return "on a new machine", as_root("barnabas join ID HOST --key cluster.key --vote", "ID", "HOST")
+    host = hosts.get(node)
+    join = as_root(f"barnabas join {node} {host or 'HOST'} --vote", *(() if host else ("HOST",)))
+    return f"on the machine of node {node}", join
 
 
 def describe_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> str:
     """Returns the advice of `suggest_new_vote` as part of a sentence."""
     place, command = suggest_new_vote(node, hosts, is_generated=is_generated)
-    return f"run `{command}` {place}"
+    return f"run `{command.line}` {place}"

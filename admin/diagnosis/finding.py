@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from admin.diagnosis.kinds import Impact, Kind
+from admin.diagnosis.remedy import Advice, format_remedy
 from common.listing import some_of
 
 NAMED_MAX: Final = 3
@@ -34,10 +35,8 @@ class Finding(NamedTuple):
     """What is wrong. The text begins with an ordinary word rather than a name, so that it can be capitalized for
     display.
     """
-    remedy: str
-    """The text that says how to fix the problem. Each command or setting has its own line, so that the user can copy it
-    (`remedy.py`).
-    """
+    advice: Advice
+    """How to fix the problem."""
     subject: str = ""
     """The node or other thing that the finding is about. Unlike `text`, it does not change while the problem lasts."""
     group: str | None = None
@@ -60,7 +59,7 @@ class Finding(NamedTuple):
 
     `problems.py` uses them to combine findings with the same cause.
     """
-    last_resort: str = ""
+    last_resort: Advice = ""
     """What to do if the failed nodes in `nodes` never come back."""
     caused_by: Kind | None = None
     """The kind of another finding that explains this one. `problems.py` shows the two as one problem."""
@@ -72,6 +71,11 @@ class Finding(NamedTuple):
         `doctor --watch` uses the key to recognize the problem in later checks.
         """
         return self.tracked_as or self.kind, self.subject, self.group
+
+    @property
+    def remedy(self) -> str:
+        """`advice` as text, for output."""
+        return format_remedy(self.advice)
 
     @property
     def is_application_problem(self) -> bool:

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from admin.acl_syntax import kind_word, name_word, operation_word
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.remedy import Advice, Command, advise, join_steps
 from client.acls import Pattern
 from protocol.acls import WILDCARD, Operation, PatternType, ResourceType
 from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKey
@@ -37,6 +37,11 @@ _BY_RESOURCE: Final = {
 }
 
 
+def chain_changes(*lines: str) -> Command:
+    """Returns one line that runs commands which change the cluster's metadata, and stops at the first failure."""
+    return Command(" && ".join(lines), needs_quorum=True)
+
+
 def name_resource(key: RefusalKey) -> tuple[str, str]:
     return kind_word(Pattern(key.resource, key.name, PatternType.LITERAL)), key.name
 
@@ -45,7 +50,7 @@ def is_of_registry(key: RefusalKey) -> bool:
     return key.resource is ResourceType.TOPIC and key.name == SCHEMAS_TOPIC
 
 
-def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str:
+def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> Advice:
     """Returns advice for one user's denied requests: the ACL commands that would grant the missing access.
 
     A denied Metadata request does not show whether the user wants to write or to read. The advice then has a command
@@ -58,10 +63,10 @@ def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str
     # The request for a producer id names no topic.
     unnamed = next(each for each in denials if each not in named)
     example = replace(unnamed, key=replace(unnamed.key, name="TOPIC", operation=Operation.WRITE))
-    return f"{_suggest_for_names([*named, example], command)}\nReplace TOPIC with the topic that it writes to"
+    return join_steps(_suggest_for_names([*named, example], command), "Replace TOPIC with the topic that it writes to")
 
 
-def _suggest_for_names(denials: Sequence[Refusal], command: CommandFormatter) -> str:
+def _suggest_for_names(denials: Sequence[Refusal], command: CommandFormatter) -> Advice:
     literal = [each for each in denials if _is_literal(each.key.name) and _is_literal(each.key.principal)]
     if not literal:
         return "give the application a name that is short and printable, and does not end with *"
@@ -90,7 +95,7 @@ def _choose_role(key: RefusalKey, assumed: _Role) -> _Role:
     return _BY_RESOURCE.get(key.resource) or of_topic.get(key.operation, assumed)
 
 
-def _build_commands(denials: Sequence[Refusal], assumed: _Role, command: CommandFormatter) -> str:
+def _build_commands(denials: Sequence[Refusal], assumed: _Role, command: CommandFormatter) -> Command:
     commands = []
     resources: dict[str, set[tuple[str, str]]] = {}
     for each in denials:
@@ -104,4 +109,4 @@ def _build_commands(denials: Sequence[Refusal], assumed: _Role, command: Command
     for operations, named in sorted(resources.items()):
         words = [word for resource in sorted(named) for word in resource]
         commands.append(command("acl", "allow", names=[denials[0].key.principal, operations, *words]))
-    return " && ".join(dict.fromkeys(commands))
+    return chain_changes(*dict.fromkeys(commands))

@@ -14,7 +14,7 @@ from admin.diagnosis.down_nodes import describe_down_node, find_node_states, nam
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.adapted_remedies import adapt_to_folders
 from admin.diagnosis.findings.node_remedies import advise_down_nodes
-from admin.diagnosis.remedy import RemedyLine, as_sentence, join_steps, split_remedy
+from admin.diagnosis.remedy import Advice, RemedyLine, as_sentence, join_steps, list_display_lines
 from admin.diagnosis.snapshot import Snapshot
 from client.advice import command
 
@@ -46,7 +46,7 @@ def group_problems(findings: Sequence[Finding], snapshot: Snapshot) -> list[Prob
         symptoms = [each for each in rest if each.kind in _REPLICA_SYMPTOMS and _is_caused_by(each, nodes)]
         symptoms += [each for each in rest if each.caused_by == cause.kind]
         rest = [each for each in rest if each is not cause and each not in symptoms]
-        remedy = join_steps(cause.remedy, *_list_last_resorts(symptoms))
+        remedy = join_steps(cause.advice, *_list_last_resorts(symptoms))
         problems.append(_build_problem(cause.text, [cause, *symptoms], symptoms, remedy))
     return sorted(problems, key=lambda each: _ORDER.index(each.severity))
 
@@ -68,7 +68,7 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
     return _build_problem(text, findings, details, adapt_to_folders(remedy, snapshot))
 
 
-def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
+def _list_last_resorts(findings: Sequence[Finding]) -> list[Advice]:
     """Returns the findings' advice on what to do if the failed nodes never come back (`Finding.last_resort`).
 
     Among the findings with such advice, only the most severe are used. Advice from a less severe finding may not work.
@@ -79,9 +79,10 @@ def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))
 
 
-def _build_problem(text: str, findings: Sequence[Finding], details: Sequence[Finding], remedy: str) -> Problem:
+def _build_problem(text: str, findings: Sequence[Finding], details: Sequence[Finding], remedy: Advice) -> Problem:
     severity = min((each.severity for each in findings), key=_ORDER.index)
-    return Problem(severity, as_sentence(text), list(map(as_sentence, _list_details(details))), split_remedy(remedy))
+    sentences = list(map(as_sentence, _list_details(details)))
+    return Problem(severity, as_sentence(text), sentences, list_display_lines(remedy))
 
 
 def _list_details(findings: Sequence[Finding]) -> Iterator[str]:

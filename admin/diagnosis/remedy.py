@@ -1,20 +1,37 @@
-"""Builds and parses the text of a remedy, the fix that `doctor` suggests for a problem. Pure.
+"""A remedy, the fix that `doctor` suggests for a problem, as data and as text. Pure.
 
-An unindented line of a remedy is advice. An indented line is for the user to copy: a command, or a setting for a file.
-This format lets a terminal show each command on a line of its own, and lets the console add a Copy button.
+Checks build a remedy from steps with `advise` and `join_steps`. It becomes text only for display, so nothing has to
+find a command in text, where a topic's name could be mistaken for a part of it.
 """
 
 from __future__ import annotations
 
-import re
-from typing import Final, NamedTuple
+from collections.abc import Iterator
+from typing import NamedTuple, TypeAlias
 
-INDENT: Final = "  "
-_COMMANDS: Final = re.compile(rf":(\n{INDENT}.*)+")
-_PLACEHOLDER: Final = re.compile(
-    r"(?<=[ =])(DESTINATION|DIR|FILE|HOST|ID|LOG_DIR|NAME|NODE|OPERATIONS|RELEASE|TIME|URL|USER)(?=[ /]|$)",
-    re.MULTILINE,
-)
+
+class Command(NamedTuple):
+    """A line for the user to copy: a command, or a setting for a file."""
+
+    line: str
+    placeholders: tuple[str, ...] = ()
+    """The words of `line` that stand for values which only the user knows."""
+    needs_quorum: bool = False
+    """Whether the command fails unless more than half of the controllers are up."""
+    line_for_folder: str = ""
+    """What replaces `line` on a node that was set up with `--dir`, if anything does."""
+
+    def for_folder(self) -> Command:
+        return self._replace(line=self.line_for_folder or self.line)
+
+
+class Step(NamedTuple):
+    text: str
+    commands: tuple[Command, ...] = ()
+
+
+Advice: TypeAlias = str | tuple[Step, ...]
+"""The steps or alternatives of a remedy. A string is one step without commands, or no step if it is empty."""
 
 
 class RemedyLine(NamedTuple):
@@ -22,46 +39,42 @@ class RemedyLine(NamedTuple):
     is_command: bool
 
 
-def advise(text: str, *commands: str) -> str:
-    """Returns a sentence of advice, followed by the commands that carry it out."""
-    # A name with a line break must not be able to start a line that looks like a command.
-    lines = [f"{text}:", *(f"{INDENT}{each}" for each in commands)]
-    return "\n".join(each.replace("\n", "\\n") for each in lines)
+def as_root(line: str, *placeholders: str, needs_quorum: bool = False) -> Command:
+    """Returns a command for a node from `barnabas init`. It needs `sudo`, unless the node was set up with `--dir`."""
+    return Command(f"sudo {line}", placeholders, needs_quorum, line_for_folder=line)
 
 
-def join_steps(*steps: str) -> str:
-    """Joins several steps or alternatives into one remedy. Empty strings are left out."""
-    return "\n".join(filter(None, steps))
+def advise(text: str, *commands: Command | str) -> Advice:
+    """Returns a sentence of advice with the commands that carry it out. A string is short for `Command(string)`."""
+    return (Step(text, tuple(Command(each) if isinstance(each, str) else each for each in commands)),)
 
 
-def withhold_commands(remedy: str, refused: re.Pattern[str], reason: str) -> str:
-    """Replaces the commands of each step with `reason`, if one of them matches `refused`."""
-
-    def replace_step(step: re.Match[str]) -> str:
-        return f". {reason}" if refused.search(step[0]) else step[0]
-
-    return _COMMANDS.sub(replace_step, remedy)
+def join_steps(*parts: Advice) -> tuple[Step, ...]:
+    return tuple(step for part in parts if part for step in ((Step(part),) if isinstance(part, str) else part))
 
 
-def name_placeholders(remedy: str) -> str:
-    """Says above each command which of its words stand for values that only the user knows."""
-
-    def extend_step(step: re.Match[str]) -> str:
-        names = ", ".join(dict.fromkeys(_PLACEHOLDER.findall(step[0])))
-        return f" (fill in {names}){step[0]}" if names else step[0]
-
-    return _COMMANDS.sub(extend_step, remedy)
+def prefix_advice(words: str, advice: Advice) -> Advice:
+    first, *others = join_steps(advice)
+    return (first._replace(text=words + first.text), *others)
 
 
-def split_remedy(remedy: str) -> list[RemedyLine]:
-    """Splits a remedy (the fix that `doctor` suggests) into lines for display.
+def format_remedy(advice: Advice) -> str:
+    """Returns a remedy as the text that JSON and messages contain. Only the lines to copy are indented."""
+    return "\n".join("  " * is_command + text for text, is_command in _list_lines(advice))
 
-    Lines of advice get a capital letter and a full stop. Commands and settings only lose their indentation.
-    """
-    return [
-        RemedyLine(line.removeprefix(INDENT), True) if line.startswith(INDENT) else RemedyLine(as_sentence(line), False)
-        for line in remedy.split("\n")
-    ]
+
+def list_display_lines(advice: Advice) -> list[RemedyLine]:
+    """Returns the lines of a remedy for a terminal or a page, with each line of advice as a whole sentence."""
+    return [each if each.is_command else RemedyLine(as_sentence(each.text), False) for each in _list_lines(advice)]
+
+
+def _list_lines(advice: Advice) -> Iterator[RemedyLine]:
+    for text, commands in join_steps(advice):
+        names = ", ".join(dict.fromkeys(name for each in commands for name in each.placeholders))
+        ending = f" (fill in {names}):" if names else ":" if commands else ""
+        # A name with a line break must not be able to start a line that looks like a command.
+        yield RemedyLine(text.replace("\n", "\\n") + ending, False)
+        yield from (RemedyLine(each.line.replace("\n", "\\n"), True) for each in commands)
 
 
 def as_sentence(text: str) -> str:

@@ -10,7 +10,8 @@ from admin.diagnosis import kinds
 from admin.diagnosis.down_nodes import find_node_states
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.node_remedies import JOIN_WITH_KEY
+from admin.diagnosis.remedy import Advice, Command, advise, as_root, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
 from config.single_node import CLUSTER_ID_KEY
@@ -29,13 +30,14 @@ UNPROVEN_S: Final = 3 * 3600.0
 A cluster verifies its backup at least every hour.
 """
 
-_REMEDIES: Final = {
+_FSCK: Final = Command("barnabas fsck LOG_DIR", ("LOG_DIR",))
+_REMEDIES: Final[dict[str, Advice]] = {
     "failing": "check the store, its credentials, the backup's secret and the brokers' logs; the backup continues "
     "by itself afterwards",
     "incomplete": "start the missing brokers, so that all partitions have a leader",
     "damaged": join_steps(
         "the cluster uploads again what the store has lost",
-        advise("For offsets that are damaged on a disk, let another replica lead, or run", "barnabas fsck LOG_DIR"),
+        advise("For offsets that are damaged on a disk, let another replica lead, or run", _FSCK),
         advise("For tiered storage, run", "barnabas topic verify"),
     ),
     "fenced": "another cluster owns this backup. Stop this one if it was replaced by a restore; otherwise give it a "
@@ -64,12 +66,13 @@ def proven_age_text(snapshot: Snapshot) -> str | None:
 def _find_shared_disk(snapshot: Snapshot) -> Iterator[Finding]:
     if sharing := [each for each in snapshot.brokers if SHARED_DISK_KEY in each.configs]:
         places = some(f"node {each.id} in {each.configs[SHARED_DISK_KEY]}" for each in sharing)
+        move = as_root("barnabas init HOST --backup URL", "HOST", "URL")
         yield Finding(
             kinds.BACKUP_ON_DATA_DISK,
             Severity.NOTE,
             f"the backup at {sharing[0].configs.get(URL)} is on the same disk as the data of {places}: if that disk "
             "fails, both are lost",
-            advise("back up to a bucket, or to a folder on another machine", "sudo barnabas init HOST --backup URL"),
+            advise("back up to a bucket, or to a folder on another machine", move),
         )
 
 
@@ -77,7 +80,7 @@ def _lacks_leaders(status: BackupStatus) -> bool:
     return status.state == "incomplete" and not status.reason.startswith(BackupReason.AWAITS_CHOSEN_RECORDS)
 
 
-def _choose_remedy(status: BackupStatus) -> str:
+def _choose_remedy(status: BackupStatus) -> Advice:
     if status.reason.startswith(BackupReason.AWAITS_CHOSEN_RECORDS):
         return "wait for their upload"
     return _REMEDIES.get(status.state, "check the brokers' logs")
@@ -95,7 +98,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             f"the nodes have different backups, so none works reliably ({listed})",
             advise(
                 "copy the key from the node on which the backup was last changed to each other node, and run there",
-                "sudo barnabas join ID HOST --key cluster.key",
+                JOIN_WITH_KEY,
             ),
         )
     status = status_of(snapshot)

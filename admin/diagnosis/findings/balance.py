@@ -10,7 +10,7 @@ from admin.balance.layout import Broker, Layout, Load, LogDir, Partition, apply_
 from admin.balance.planner import plan_rebalance
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.addresses import suggest_change
 from admin.diagnosis.findings.machines import list_hosts
 from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
@@ -46,7 +46,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 f"broker {broker} is cordoned and has no replicas, as after a decommission",
                 advise(
                     "stop and unregister it. Or, to use it again",
-                    suggest_command(snapshot, "config", "unset", "broker", str(broker), "cordoned.log.dirs"),
+                    suggest_change(snapshot, "config", "unset", "broker", str(broker), "cordoned.log.dirs"),
                 ),
             )
     usable = {broker: loads[broker] for broker, each in brokers.items() if each.accepts_replicas}
@@ -60,7 +60,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 kinds.CLUSTER_UNBALANCED,
                 Severity.NOTE,
                 "; ".join(solved),
-                advise("preview a rebalance", suggest_command(snapshot, "cluster", "rebalance", "--dry-run")),
+                advise("preview a rebalance", suggest_change(snapshot, "cluster", "rebalance", "--dry-run")),
             )
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.remedy import Advice, advise, join_steps
 from admin.diagnosis.setups import Setup, find_setup, suggest_compose
 from admin.diagnosis.snapshot import Snapshot
 from client.addresses import Address
@@ -34,7 +34,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             yield from _check(snapshot, each.expires_ms, "this client", remedy)
 
 
-def _check(snapshot: Snapshot, expires_ms: int, owner: str, remedy: str, subject: str = "") -> Iterator[Finding]:
+def _check(snapshot: Snapshot, expires_ms: int, owner: str, remedy: Advice, subject: str = "") -> Iterator[Finding]:
     left_ms = expires_ms - snapshot.taken_ms
     if left_ms < EXPIRES_SOON_MS:
         when = f"expires in {duration_text(left_ms / 1000)}" if left_ms > 0 else "has expired"
@@ -55,7 +55,7 @@ def _of_addresses(snapshot: Snapshot) -> Iterator[Finding]:
             yield from _check(snapshot, expires_ms, str(address), _advise_renewal(snapshot))
 
 
-def _advise_renewal(snapshot: Snapshot) -> str:
+def _advise_renewal(snapshot: Snapshot) -> Advice:
     text = (
         "replace the certificate in that broker's key store (ssl.keystore.location). Barnabas loads it within seconds"
     )

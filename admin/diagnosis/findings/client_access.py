@@ -8,8 +8,8 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.node_health import find_closed_ports
-from admin.diagnosis.findings.node_remedies import SHOW_JOURNAL
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.node_remedies import RESTART_SERVICE, SHOW_JOURNAL
+from admin.diagnosis.remedy import Advice, advise, as_root, join_steps
 from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Broker, Snapshot
 from admin.revocation import ADMIN_USER, REGISTRY_USER
 from client.addresses import Address
@@ -59,7 +59,7 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
                 f"on {broker.host}, put a valid certificate for {probe.host} with its whole chain into the file of "
                 "listener.name.clients.ssl.keystore.location, and its CA into that of "
                 "listener.name.clients.ssl.truststore.location. Then run there",
-                "sudo barnabas service restart",
+                RESTART_SERVICE,
             ),
             subject,
         )
@@ -110,10 +110,10 @@ def _of_registry(probe: AccessProbe, broker: Broker) -> Finding:
     name = f"{Address(probe.host, probe.port)}, the schema registry of node {broker.id}"
     if not probe.is_conclusive:
         return _describe_unchecked(probe, name)
-    remedy = join_steps(
+    remedy: Advice = join_steps(
         advise(_READ_LOG.format(host=broker.host), SHOW_JOURNAL),
         "If the registry's ACLs are missing, repeat `init` on the first machine",
-        advise(f"If its user {REGISTRY_USER} was deleted or has another password", "sudo barnabas replace-key"),
+        advise(f"If its user {REGISTRY_USER} was deleted or has another password", as_root("barnabas replace-key")),
     )
     if probe.outcome is AccessOutcome.UNREACHABLE:
         remedy = _advise_on_port(probe)

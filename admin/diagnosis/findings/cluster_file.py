@@ -8,7 +8,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise
+from admin.diagnosis.remedy import Command, advise
 from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 
@@ -33,10 +33,12 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             alike.setdefault((status.state, status.reason), []).append(status)
     for (state, reason), statuses in alike.items():
         is_recent = state is ApplyState.PENDING and all(each.age_ms < PENDING_MS for each in statuses)
+        file = statuses[0].file
+        apply = Command(suggest_command(snapshot, "apply", names=[file or "FILE"]), () if file else ("FILE",))
         yield Finding(
             kinds.find_kind(f"cluster-file-{state}", like=kinds.CLUSTER_FILE_FAILED),
             Severity.NOTE if is_recent or state is ApplyState.APPLIED else Severity.WARNING,
             f"the cluster file of broker {some(each.broker for each in statuses)} {state.phrase}: "
             f"{reason or 'its log has the reason'}",
-            advise(_REMEDIES[state], suggest_command(snapshot, "apply", names=[statuses[0].file or "FILE"])),
+            advise(_REMEDIES[state], apply),
         )

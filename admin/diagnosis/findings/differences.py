@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.addresses import suggest_change, suggest_command
+from admin.diagnosis.remedy import Command, advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from admin.replica_sides import ENDING_ADVICE, Reports, describe_brokers, describe_ending, find_ending, group_reports
 from protocol.extensions.node_status import DIFFERENCES
@@ -42,20 +42,20 @@ def _describe_sides(snapshot: Snapshot, reports: Reports) -> Finding:
     records = ", another on ".join(map(describe_brokers, sides))
     text = f"partition {name} has different records at offset {first.offset}: one on {records}"
     argument = f"{name.topic}:{name.partition}"
-    show = suggest_command(snapshot, "cluster", "differences", names=(argument,))
+    show = Command(suggest_command(snapshot, "cluster", "differences", names=(argument,)), needs_quorum=True)
     remedy = join_steps(
         advise("compare the records. The side with more brokers may be the wrong one", show),
         "Then keep one side, which sets the other logs aside",
         *(
             advise(
                 f"To keep those of {describe_brokers(side)}",
-                suggest_command(snapshot, "cluster", "keep-replica", names=(str(side[0]), argument)),
+                suggest_change(snapshot, "cluster", "keep-replica", names=(str(side[0]), argument)),
             )
             for side in sides
         ),
     )
     if others:
         text += f". Replicas also differ in {some(others)}"
-        remedy += f"\nWithout {argument}, the commands apply to all these partitions"
+        remedy = join_steps(remedy, f"Without {argument}, the commands apply to all these partitions")
     text += ". Compaction and tiering wait for your choice, so such a log grows on the disks meanwhile"
     return Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, remedy)

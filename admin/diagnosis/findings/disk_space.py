@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.addresses import suggest_change, suggest_command
+from admin.diagnosis.remedy import Advice, advise, join_steps
 from admin.diagnosis.snapshot import Broker, Snapshot, Topic
 from common.quantities import duration_text, size_text
 from config.migration import SOURCE_KEY
@@ -42,7 +42,7 @@ def find_local_retention(settings: Mapping[str, str | None]) -> int | None:
     return int(text) if text and not settings.get(SOURCE_KEY) else None
 
 
-def advise_freeing(snapshot: Snapshot, broker: Broker, retention_ms: int) -> str:
+def advise_freeing(snapshot: Snapshot, broker: Broker, retention_ms: int) -> Advice:
     """Offers `retention_ms` for a large topic, if that is known to be shorter than its retention.
 
     While retention is paused, the setting would free nothing, and then delete records when nobody expects it.
@@ -51,7 +51,7 @@ def advise_freeing(snapshot: Snapshot, broker: Broker, retention_ms: int) -> str
     is_paused = any(each.reason == Reason.RETENTION_PAUSED for each in broker.safeguards)
     for size, topic in () if is_paused else list_large_topics(snapshot, broker):
         if topic.retention_ms is not None and not 0 <= topic.retention_ms <= retention_ms:
-            shorten = suggest_command(
+            shorten = suggest_change(
                 snapshot, "config", "set", "topic", names=[topic.name, f"retention.ms={retention_ms}"]
             )
             warning = (

@@ -12,7 +12,7 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
-from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.addresses import suggest_change, suggest_command
 from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from admin.diagnosis.unowned_partitions import REMEDY, find_long_unowned
@@ -84,7 +84,7 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
     state, advice = _TEXTS[backlog.kind]
     partition = f"{backlog.topic}-{backlog.partition}"
     thing, name = ("partition", partition) if backlog.kind is BacklogKind.BLOCKED else ("group", backlog.group)
-    turn_off = suggest_command(snapshot, "config", "set", "group", names=[backlog.group, f"{LIMIT_KEY}=-1"])
+    turn_off = suggest_change(snapshot, "config", "set", "group", names=[backlog.group, f"{LIMIT_KEY}=-1"])
     remedies = [advise(f"{advice}. For details", suggest_command(snapshot, "explain", thing, names=[name]))]
     if backlog.kind is BacklogKind.STOPPED:  # Without members, nothing shows which topics the group still wants.
         delete = suggest_command(snapshot, "group", "delete-offsets", f"--topic={backlog.topic}", names=[backlog.group])

@@ -11,9 +11,9 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.addresses import suggest_change
 from admin.diagnosis.findings.quorum import has_unused_votes
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.remedy import Advice, advise, join_steps
 from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Quorum, Snapshot, Topic
 from admin.vote_advice import VOTERS_FOR_ONE_FAILURE, choose_new_voter, find_critical_machines, suggest_new_vote
@@ -109,10 +109,10 @@ def _find_replicas(snapshot: Snapshot) -> Iterator[Finding]:
             )
 
 
-def _describe_spreading(snapshot: Snapshot, machines: Mapping[int, Machine], replicas: int) -> str:
+def _describe_spreading(snapshot: Snapshot, machines: Mapping[int, Machine], replicas: int) -> Advice:
     usable = {machines[each.id] for each in snapshot.brokers if not each.is_cordoned}
     first = f"add a machine, because only {len(usable)} can hold replicas. Then " if len(usable) < replicas else ""
-    return advise(f"{first}spread the replicas", suggest_command(snapshot, "cluster", "rebalance"))
+    return advise(f"{first}spread the replicas", suggest_change(snapshot, "cluster", "rebalance"))
 
 
 def _find_voters(snapshot: Snapshot, quorum: Quorum) -> Iterator[Finding]:
@@ -135,19 +135,19 @@ def _find_voters(snapshot: Snapshot, quorum: Quorum) -> Iterator[Finding]:
     )
 
 
-def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], voters: list[int]) -> str:
+def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], voters: list[int]) -> Advice:
     candidates = (each.id for each in snapshot.brokers if not (each.is_fenced or each.is_cordoned))
     node = choose_new_voter(machines, voters, candidates)
     place, add = suggest_new_vote(node, list_hosts(snapshot), is_generated=is_generated(snapshot))
     steps = [(f"add a voter {place}", add)]
     groups = group_by_machine({each: machines.get(each, each) for each in voters})
     if surplus := [each for own in groups.values() for each in own[1:]]:
-        removal = suggest_command(snapshot, "cluster", "remove-controller", str(surplus[-1]))
+        removal = suggest_change(snapshot, "cluster", "remove-controller", str(surplus[-1]))
         if len(groups) >= VOTERS_FOR_ONE_FAILURE:
             steps.clear()
         steps.append(("remove a voter that shares its machine", removal))
     if snapshot.finalized and not snapshot.finalized.get(KRAFT_VERSION):
-        upgrade = suggest_command(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
+        upgrade = suggest_change(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
         steps.insert(0, ("allow the voters to change (see other-setups/setup-by-hand.md in the manual)", upgrade))
     return join_steps(
         *(advise(f"Then {text}" if number else text, line) for number, (text, line) in enumerate(steps)),

@@ -11,46 +11,50 @@ from typing import Final
 
 from admin.diagnosis.down_nodes import find_host, find_voter_host, has_no_duties, lacks_majority, name_nodes
 from admin.diagnosis.finding import some
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.addresses import suggest_change
+from admin.diagnosis.remedy import Advice, Command, advise, as_root, join_steps, prefix_advice
 from admin.diagnosis.setups import Setup, find_service, find_setup, is_generated, suggest_compose
 from admin.diagnosis.snapshot import Snapshot
 from common.process_layout import NODE_IDS_APART
 from protocol.features import KRAFT_VERSION
 
-START_SERVICE: Final = "sudo barnabas service start"
-SHOW_JOURNAL: Final = "sudo journalctl -n 50 -u barnabas"
+START_SERVICE: Final = as_root("barnabas service start")
+RESTART_SERVICE: Final = as_root("barnabas service restart")
+JOIN_WITH_KEY: Final = as_root("barnabas join ID HOST --key cluster.key", "ID", "HOST")
+SHOW_JOURNAL: Final = Command(
+    "sudo journalctl -n 50 -u barnabas", line_for_folder='tail -n 50 "$BARNABAS_DIR/node.log"'
+)
 _LOST_VOLUME: Final = '"A lost volume" in start/containers.md of the manual'
 
 
-def advise_start(snapshot: Snapshot, nodes: Sequence[int]) -> str:
+def advise_start(snapshot: Snapshot, nodes: Sequence[int]) -> Advice:
     logs, they_are = ("its log", "it is") if len(nodes) == 1 else ("their logs", "they are")
     text = f"check {logs} for the cause, and start {name_nodes(nodes)}"
     services = [name for each in nodes if (name := find_service(snapshot, each))]
     if len(services) == len(nodes):
-        text = advise_start_services(snapshot, text, services)
+        start = advise_start_services(snapshot, text, services)
     else:
         hosts = some(dict.fromkeys(filter(None, (find_host(snapshot, each) for each in nodes))))
         text += f" on {hosts}" if hosts else ""
-        if find_setup(snapshot) in (Setup.SYSTEM, Setup.FOLDER):
-            text = advise(text, SHOW_JOURNAL, START_SERVICE)
-    return join_steps(text, f"If {they_are} already running, check the network and firewall")
+        has_service = find_setup(snapshot) in (Setup.SYSTEM, Setup.FOLDER)
+        start = advise(text, SHOW_JOURNAL, START_SERVICE) if has_service else text
+    return join_steps(start, f"If {they_are} already running, check the network and firewall")
 
 
-def advise_start_services(snapshot: Snapshot, text: str, services: Sequence[str]) -> str:
+def advise_start_services(snapshot: Snapshot, text: str, services: Sequence[str]) -> Advice:
     show_logs = suggest_compose(snapshot, "logs", "--tail", "50", *services)
     return advise(text, show_logs, suggest_compose(snapshot, "start", *services))
 
 
-def advise_down_nodes(snapshot: Snapshot, nodes: Sequence[int], last_resorts: Sequence[str]) -> str:
+def advise_down_nodes(snapshot: Snapshot, nodes: Sequence[int], last_resorts: Sequence[Advice]) -> Advice:
     """Returns the whole remedy for nodes that are down. Starting comes last for those that were probably retired."""
     start = advise_start(snapshot, nodes)
     if last_resorts and all(has_no_duties(snapshot, each) for each in nodes):
-        return join_steps(*last_resorts, f"Otherwise {start}")
+        return join_steps(*last_resorts, prefix_advice("Otherwise ", start))
     return join_steps(start, *last_resorts)
 
 
-def advise_replacement(snapshot: Snapshot, node: int) -> str:
+def advise_replacement(snapshot: Snapshot, node: int) -> Advice:
     """Returns what to do if a fenced broker never comes back. Without a quorum, nothing can replace or remove it."""
     if lacks_majority(snapshot):
         return ""
@@ -66,14 +70,14 @@ def advise_replacement(snapshot: Snapshot, node: int) -> str:
         return join_steps(
             advise(
                 f"Only if the disk of node {node} is lost, mount an empty one, and run on {host}",
-                shlex.join(["sudo", "barnabas", "join", str(node), host]),
+                as_root(shlex.join(["barnabas", "join", str(node), host])),
             ),
             'Only if its machine is gone for good, follow "A machine is lost" in fix/recovery.md of the manual',
         )
     if _can_decommission(snapshot, node):
         return advise(
             f"Only if node {node} is gone for good, move its replicas to other brokers, and unregister it",
-            suggest_command(snapshot, "cluster", "decommission", str(node)),
+            suggest_change(snapshot, "cluster", "decommission", str(node)),
             *_list_unregistrations(snapshot, node),
         )
     return (
@@ -91,15 +95,15 @@ def advise_lost_majority(snapshot: Snapshot, nodes: Sequence[int]) -> str:
     return f"Only if the data of {name_nodes(nodes)} is lost for good, follow {place}" if nodes else ""
 
 
-def advise_doctor_on_node(snapshot: Snapshot, node: int, text: str) -> str:
+def advise_doctor_on_node(snapshot: Snapshot, node: int, text: str) -> Advice:
     if service := find_service(snapshot, node):
         return advise(text, suggest_compose(snapshot, "exec", service, "barnabas", "doctor"))
-    return advise(text, "sudo barnabas doctor") if is_generated(snapshot) else text
+    return advise(text, as_root("barnabas doctor")) if is_generated(snapshot) else text
 
 
-def _list_unregistrations(snapshot: Snapshot, node: int) -> list[str]:
+def _list_unregistrations(snapshot: Snapshot, node: int) -> list[Command]:
     roles = [(), ("--controller",)] if node in snapshot.controllers else [()]
-    return [suggest_command(snapshot, "cluster", "unregister", str(node), *each) for each in roles]
+    return [suggest_change(snapshot, "cluster", "unregister", str(node), *each) for each in roles]
 
 
 def _can_decommission(snapshot: Snapshot, node: int) -> bool:

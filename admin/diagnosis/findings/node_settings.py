@@ -11,8 +11,8 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise
+from admin.diagnosis.findings.addresses import suggest_change
+from admin.diagnosis.remedy import Advice, advise
 from admin.diagnosis.snapshot import Broker, Snapshot
 from config.definition import ConfigError
 from config.keys import BROKER_KEYS
@@ -42,7 +42,7 @@ def _find_hold(snapshot: Snapshot) -> Iterator[Finding]:
             "retention.ms of their own keep all records, and can fill the disk",
             advise(
                 "choose how long they keep records, such as 7d, or -1 for forever. Older records are then deleted",
-                suggest_command(snapshot, "config", "set", "cluster", f"{RETENTION_MS}=TIME"),
+                suggest_change(snapshot, "config", "set", "cluster", f"{RETENTION_MS}=TIME", placeholder="TIME"),
             ),
         )
 
@@ -52,11 +52,11 @@ def _find_difference(snapshot: Snapshot, key: str, kind: kinds.Kind, consequence
     brokers = [each for each in snapshot.brokers if _format_setting(each, key)]
     if len({_read_comparable(each, key) for each in brokers}) <= 1:
         return
-    remedy = "put the same value into server.properties of each node, and restart the ones that change"
+    remedy: Advice = "put the same value into server.properties of each node, and restart the ones that change"
     if not BROKER_KEYS[key].is_read_only:
         remedy = advise(
             f"{remedy}. Or set it for all nodes, except those with a value from `config set broker`",
-            suggest_command(snapshot, "config", "set", "cluster", f"{key}=VALUE"),
+            suggest_change(snapshot, "config", "set", "cluster", f"{key}=VALUE"),
         )
     listed = "; ".join(f"node {each.id}: {_format_setting(each, key)}" for each in brokers)
     yield Finding(kind, Severity.WARNING, f"the nodes' settings differ, so {consequence} ({listed})", remedy, key)

@@ -7,19 +7,19 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.node_remedies import RESTART_SERVICE
+from admin.diagnosis.remedy import Command, advise, join_steps
 from admin.diagnosis.snapshot import OpenAccess, Snapshot
 from common.listing import some_of
 from config import authorizer
 
-_RESTART: Final = "sudo barnabas service restart"
+_ALLOW: Final = Command(
+    "barnabas acl allow USER OPERATIONS topic NAME", ("USER", "OPERATIONS", "NAME"), needs_quorum=True
+)
 _TEXTS: Final = {
     OpenAccess.WITHOUT_ACL: (
         f"has {authorizer.ALLOW_EVERYONE}=true, so every user can use and delete all topics and groups without an ACL",
-        join_steps(
-            advise("give the applications their ACLs", "barnabas acl allow USER OPERATIONS topic NAME"),
-            "Then remove that line",
-        ),
+        "Then remove that line",
     ),
     OpenAccess.NO_AUTHORIZER: (
         f"has no {authorizer.CLASS}, so every user can do everything",
@@ -34,12 +34,10 @@ _TEXTS: Final = {
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
-    for cause, (text, remedy) in _TEXTS.items():
+    for cause, (text, edit) in _TEXTS.items():
         if nodes := [each.id for each in snapshot.brokers if cause in each.open_access]:
-            yield Finding(
-                kinds.ACCESS_OPEN,
-                Severity.NOTE,
-                f"node {some_of(nodes)} {text}",
-                f"{remedy} {advise('in server.properties of each such node, and run there', _RESTART)}",
-                cause.value,
+            remedy = join_steps(
+                advise("give the applications their ACLs", _ALLOW) if cause is OpenAccess.WITHOUT_ACL else "",
+                advise(f"{edit} in server.properties of each such node, and run there", RESTART_SERVICE),
             )
+            yield Finding(kinds.ACCESS_OPEN, Severity.NOTE, f"node {some_of(nodes)} {text}", remedy, cause.value)

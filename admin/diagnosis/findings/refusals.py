@@ -15,8 +15,8 @@ from admin.acl_syntax import operation_word
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.grants import CommandFormatter, is_of_registry, name_resource, suggest_grants
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.grants import CommandFormatter, chain_changes, is_of_registry, name_resource, suggest_grants
+from admin.diagnosis.remedy import Advice, advise, as_root, join_steps
 from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.generated_passwords import is_generated_password
@@ -33,6 +33,9 @@ from protocol.extensions.member_refusals import (
 )
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 from protocol.sasl.scram import SCRAM_SHA_512
+
+_Description = tuple[str, Advice]
+"""The text and the remedy of a finding."""
 
 RECENT_S: Final = 600
 REASONS_NAMED: Final = 3
@@ -160,23 +163,27 @@ def _count(rows: Sequence[Refusal], noun: str = "time") -> str:
     return pluralize(sum(each.count for each in rows), noun)
 
 
-def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_client_folders: bool) -> tuple[str, str]:
+def _list_remedies(remedies: Sequence[str]) -> Advice:
+    *others, last = [remedies[0], *(f"Also {each}" for each in remedies[1:])]
+    return join_steps(*(f"{each}." for each in others), last)
+
+
+def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_client_folders: bool) -> _Description:
     user = _name_user(rows)
     text = f"the user {user} has failed to log in {_count(rows)} from {some(sorted({each.address for each in rows}))}"
-    remedy = "give that application the user's current password and SASL mechanism, and restart it"
+    remedy: Advice = "give that application the user's current password and SASL mechanism, and restart it"
     if user in (ADMIN_USER, REGISTRY_USER):
         return text, remedy  # The nodes' own files have these passwords too.
-    by_hand = command("user", "password", names=[user])
-    by_client = f"sudo barnabas client {shell_quote(user)} --new-password"
+    by_hand = chain_changes(command("user", "password", names=[user]))
+    by_client = as_root(f"barnabas client {shell_quote(user)} --new-password")
     iterations = rows[0].scram_iterations
     if not iterations:
         return text, f"{remedy}. The user has no SCRAM password: that of PLAIN is in the brokers' JAAS configuration"
     if SCRAM_SHA_512.name not in iterations:  # `user password` adds no mechanism.
-        delete, create = (command("user", each, names=[user]) for each in ("delete", "create"))
         recreate = advise(
             f"The user has no password for {SCRAM_SHA_512.name}, the only mechanism after `init`. If the application "
             "needs it, create the user again, which keeps its ACLs",
-            f"{delete} && {create}",
+            chain_changes(*(command("user", each, names=[user]) for each in ("delete", "create"))),
         )
         remedy = join_steps(remedy, recreate, "Otherwise the application must use SCRAM-SHA-256")
     lost = "If the password is lost, make a new one for all applications of this user"
@@ -184,7 +191,7 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
     return text, join_steps(remedy, renew)
 
 
-def _describe_denials(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_denials(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     actions = some(sorted({_name_action(each.key) for each in rows}))
     is_deliberate = any(each.deny_acls for each in rows)
     return (
@@ -202,7 +209,7 @@ def _name_action(key: RefusalKey) -> str:
     return f"{verb} schemas in the registry" if is_of_registry(key) else " ".join((verb, *name_resource(key)))
 
 
-def _describe_oversized(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_oversized(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     sizes = {each.key.name: each.size_bytes for each in sorted(rows, key=lambda each: each.size_bytes)}
     # Later batches may be larger, and producers fill them up to about 1 MB.
     commands = [
@@ -212,11 +219,11 @@ def _describe_oversized(rows: Sequence[Refusal], command: CommandFormatter) -> t
     return (
         f"the user {_name_user(rows)} writes records that are too large for {_name_topics(rows)}: batches of up to "
         f"{max(sizes.values())} bytes were rejected {_count(rows)}",
-        advise("send smaller records, or raise the limit", " && ".join(commands)),
+        advise("send smaller records, or raise the limit", chain_changes(*commands)),
     )
 
 
-def _describe_invalid(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_invalid(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     texts, remedies = [], []
     for error in sorted({each.key.error for each in rows}):
         alike = [each for each in rows if each.key.error is error]
@@ -230,10 +237,10 @@ def _describe_invalid(rows: Sequence[Refusal], command: CommandFormatter) -> tup
         )
         texts.append(text)
         remedies.append(remedy)
-    return f"{'; '.join(texts)}: it was rejected {_count(rows)}", ".\nAlso ".join(remedies)
+    return f"{'; '.join(texts)}: it was rejected {_count(rows)}", _list_remedies(remedies)
 
 
-def _describe_members(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_members(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     explained = [explain_member_refusal(each.key, each.detail) for each in rows]
     reasons, remedies = (list(dict.fromkeys(texts)) for texts in zip(*explained, strict=True))
     addresses = sorted({each.address for each in rows if each.address})
@@ -242,11 +249,11 @@ def _describe_members(rows: Sequence[Refusal], command: CommandFormatter) -> tup
     return (
         f"the group {rows[0].key.group} {verb} {member}, because {'; '.join(reasons[:REASONS_NAMED])}: "
         f"it was rejected {_count(rows)}",
-        ".\nAlso ".join(remedies),
+        _list_remedies(remedies),
     )
 
 
-def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     group = rows[0].key.group
     topic = f"dlq.{rows[0].key.name}"
     create = command("topic", "create", "-c", "errors.deadletterqueue.group.enable=true", names=[topic])
@@ -255,13 +262,13 @@ def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -
         f"the queue {group} has dropped {_count(rows, 'job')} of {_name_topics(rows)} that failed in every delivery",
         advise(
             "check its workers' logs for the cause, and keep such jobs as dead letters",
-            create,
-            command("config", "set", "group", names=[group, *settings]),
+            chain_changes(create),
+            chain_changes(command("config", "set", "group", names=[group, *settings])),
         ),
     )
 
 
-def _describe_failing_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_failing_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     group = rows[0].key.group
     return (
         f"the queue {group} has given up on {_count(rows, 'job')} of {_name_topics(rows)} in a row",
@@ -272,7 +279,7 @@ def _describe_failing_jobs(rows: Sequence[Refusal], command: CommandFormatter) -
     )
 
 
-def _describe_timeouts(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_timeouts(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     name = rows[0].key.name
     return (
         f"the producer with the transactional id {name} has lost {_count(rows, 'transaction')} to its timeout",
@@ -283,7 +290,7 @@ def _describe_timeouts(rows: Sequence[Refusal], command: CommandFormatter) -> tu
     )
 
 
-def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     group = rows[0].key.group
     keep = [
         command("config", "set", "topic", names=[topic, "retention.ms=-1", "retention.bytes=-1"])
@@ -295,22 +302,22 @@ def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tup
         f"which were deleted before it had {read} them",
         join_steps(
             advise("start or repair its consumers. For details", command("explain", "group", names=[group])),
-            advise("Until they have caught up, keep all records if the disk has room", " && ".join(keep)),
+            advise("Until they have caught up, keep all records if the disk has room", chain_changes(*keep)),
         ),
     )
 
 
-def _describe_expired_offsets(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+def _describe_expired_offsets(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:
     group = rows[0].key.group
     topics = [f"--topic={topic}" for topic in sorted({each.key.name for each in rows})]
+    seek = command("group", "seek", *topics, "--to=start", names=[group])
     return (
         f"the stopped group {group} has lost its position in {_name_topics(rows)}, where up to "
         f"{_count(rows, 'record')} waited for it: its offsets have expired",
-        "its next start follows auto.offset.reset, and may skip those records. The log of its coordinator has the old "
-        "offsets, in a line with 'have expired while records wait'.\n"
-        + advise(
-            "To read all remaining records, even the processed ones, run this before that start",
-            command("group", "seek", *topics, "--to=start", names=[group]),
+        join_steps(
+            "its next start follows auto.offset.reset, and may skip those records. The log of its coordinator has the "
+            "old offsets, in a line with 'have expired while records wait'.",
+            advise("To read all remaining records, even the processed ones, run this before that start", seek),
         ),
     )
 

@@ -12,10 +12,10 @@ from typing import Final, NamedTuple
 from admin.backup_status import STATUS_KEYS
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.addresses import suggest_change, suggest_command
 from admin.diagnosis.findings.differences import collect_differences
 from admin.diagnosis.findings.tiering import advise_store_repair
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.remedy import Advice, Command, advise, join_steps, prefix_advice
 from admin.diagnosis.snapshot import Snapshot
 from client.advice import shell_quote
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
@@ -38,47 +38,50 @@ class Case(NamedTuple):
     def command(self, *words: str, names: tuple[str, ...] = ()) -> str:
         return suggest_command(self.snapshot, *words, names=names)
 
+    def change(self, *words: str, names: tuple[str, ...] = ()) -> Command:
+        return suggest_change(self.snapshot, *words, names=names)
+
     @property
     def has_unusable_store(self) -> bool:
         return any(each.id == self.broker and each.configs.get(STORE_ERROR_KEY) for each in self.snapshot.brokers)
 
-    @property
-    def log_dirs(self) -> str:
-        """The broker's log directories, as arguments of a command."""
+    def suggest_repair(self, *options: str) -> Command:
+        """Returns the command that repairs the broker's log directories."""
         paths = [each.path for broker in self.snapshot.brokers if broker.id == self.broker for each in broker.log_dirs]
-        return " ".join(map(shell_quote, paths)) or "LOG_DIR"
+        arguments = " ".join(map(shell_quote, [*options, *(paths or ["LOG_DIR"])]))
+        return Command(f"barnabas fsck --repair {arguments}", () if paths else ("LOG_DIR",))
 
 
-def _unset_setting(case: Case) -> str:
+def _unset_setting(case: Case) -> Advice:
     """Returns the remedy for an unusable setting.
 
     `case.subject` names the setting, in one of these forms: `cluster KEY`, `broker ID KEY` or `topic NAME KEY`.
     """
     kind, *names = case.subject.split(" ")
     if kind == "topic" and names[-1] == "log.cleanup.policy":
-        own_policy = case.command("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
+        own_policy = case.change("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
         return advise("check the topic's retention, and give it a policy of its own", own_policy)
-    return advise("set a valid value, or remove it", case.command("config", "unset", kind, names=tuple(names)))
+    return advise("set a valid value, or remove it", case.change("config", "unset", kind, names=tuple(names)))
 
 
-def _move_folder(case: Case) -> str:
-    return advise(
-        f"on broker {case.broker}, move it out of the log directory", f"mv {shell_quote(case.subject)} DESTINATION"
-    )
+def _move_folder(case: Case) -> Advice:
+    move = Command(f"mv {shell_quote(case.subject)} DESTINATION", ("DESTINATION",))
+    return advise(f"on broker {case.broker}, move it out of the log directory", move)
 
 
-def _free_log_folder(case: Case) -> str:
-    return advise(f"on broker {case.broker}, move that folder", f"mv LOG_DIR/{shell_quote(case.subject)} DESTINATION")
+def _free_log_folder(case: Case) -> Advice:
+    move = Command(f"mv LOG_DIR/{shell_quote(case.subject)} DESTINATION", ("LOG_DIR", "DESTINATION"))
+    return advise(f"on broker {case.broker}, move that folder", move)
 
 
-def _return_log_directory(case: Case) -> str:
+def _return_log_directory(case: Case) -> Advice:
     topic, _, partition = case.subject.rpartition("-")
-    elect = case.command("cluster", "elect", "--unclean", names=(f"{topic}:{partition}",))
+    elect = case.change("cluster", "elect", "--unclean", names=(f"{topic}:{partition}",))
     return join_steps(
         f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker",
         advise(
             "If only the partition's folder is gone, stop the broker, and put the folder back or run",
-            f"barnabas fsck --repair {case.log_dirs}",
+            case.suggest_repair(),
         ),
         advise(
             "If the directory is lost and the partition has no leader, delete the topic, or accept the loss of records",
@@ -87,38 +90,38 @@ def _return_log_directory(case: Case) -> str:
     )
 
 
-def _move_stray_log(case: Case) -> str:
+def _move_stray_log(case: Case) -> Advice:
     recover = 'to get its records back, follow "Records of a stray log" in fix/repair.md of the manual'
-    return f"{recover}. If you need none of them, {_move_folder(case)}"
+    return prefix_advice(f"{recover}. If you need none of them, ", _move_folder(case))
 
 
-def _resume_retention(case: Case) -> str:
-    unset = case.command("config", "unset", "cluster", names=("barnabas.retention.paused",))
+def _resume_retention(case: Case) -> Advice:
+    unset = case.change("config", "unset", "cluster", names=("barnabas.retention.paused",))
     return advise("check the retention of the cluster and of each topic, and then", unset)
 
 
-def _correct_clock(case: Case) -> str:
+def _correct_clock(case: Case) -> Advice:
     return advise(
         f"if the new time is right, do nothing. Otherwise correct the clock of broker {case.broker} within the hour",
         "timedatectl set-ntp true",
     )
 
 
-def _verify_backup(case: Case) -> str:
+def _verify_backup(case: Case) -> Advice:
     return advise(
         "if the store rejects deletions, allow them. Otherwise check which points can still be restored",
-        "barnabas backup verify URL --all",
+        Command("barnabas backup verify URL --all", ("URL",)),
     )
 
 
-def _return_backup_store(case: Case) -> str:
+def _return_backup_store(case: Case) -> Advice:
     return (
         "mount the volume or bring the bucket back, and the backup continues there. If the store was emptied on "
         "purpose, do nothing: this ends after barnabas.backup.window.ms"
     )
 
 
-def _return_tiered_store(case: Case) -> str:
+def _return_tiered_store(case: Case) -> Advice:
     """Returns the remedy for a broker whose tiered storage now leads to a different object store than before.
 
     `case.subject` is the word `store`, followed by the new store's id.
@@ -128,25 +131,26 @@ def _return_tiered_store(case: Case) -> str:
         f"mount the volume on broker {case.broker}, or bring the bucket back",
         advise(
             "To continue in this store, without the records that only the other one has",
-            case.command("config", "set", "cluster", names=(setting,)),
+            case.change("config", "set", "cluster", names=(setting,)),
         ),
         "Then run doctor again, which says how to trim each topic past those records",
     )
 
 
-def _read_from_backup(case: Case) -> str:
+def _read_from_backup(case: Case) -> Advice:
     if any(key in broker.configs for broker in case.snapshot.brokers for key in STATUS_KEYS):
-        return advise("A copy of the backup may still have the records", "barnabas restore URL --read-only")
+        restore = Command("barnabas restore URL --read-only", ("URL",))
+        return advise("A copy of the backup may still have the records", restore)
     return ""
 
 
-def _repair_segment(case: Case) -> str:
+def _repair_segment(case: Case) -> Advice:
     blockage = case.blockage or Blockage()
     if blockage.is_only_replica:
         remedy = f"if you have an intact copy of the file, put it back while broker {case.broker} is stopped."
     else:
         remedy = "start the other replicas, and free disk space if that is the cause: the repair then continues."
-    repair = f"barnabas fsck --repair --only-replica {case.log_dirs}"
+    repair = case.suggest_repair("--only-replica")
     steps = [remedy, _read_from_backup(case), advise(f"To accept the loss, stop broker {case.broker}, and run", repair)]
     if blockage.trim_offset is not None:
         trim = _trim(case._replace(subject=f"{case.subject}@{blockage.trim_offset}"))
@@ -154,7 +158,7 @@ def _repair_segment(case: Case) -> str:
     return join_steps(*steps)
 
 
-def _recover_records(case: Case) -> str:
+def _recover_records(case: Case) -> Advice:
     if case.blockage is not None:
         return _repair_segment(case)
     return join_steps(
@@ -165,7 +169,7 @@ def _recover_records(case: Case) -> str:
     )
 
 
-def _keep_one_history(case: Case) -> str:
+def _keep_one_history(case: Case) -> Advice:
     """Returns the remedy for a partition whose replicas have different records.
 
     This is the general remedy. It is used when `doctor` has no comparison to tell it which replicas differ.
@@ -175,32 +179,32 @@ def _keep_one_history(case: Case) -> str:
         advise(
             "If doctor then does not say which replicas differ, choose the node whose records to keep "
             '("Two histories of metadata" in fix/repair.md of the manual). Then stop all nodes, and run on each',
-            "barnabas keep-history NODE LOG_DIR",
+            Command("barnabas keep-history NODE LOG_DIR", ("NODE", "LOG_DIR")),
         ),
     )
 
 
-def _remove_leftover(case: Case) -> str:
+def _remove_leftover(case: Case) -> Advice:
     return advise(
         f"once you have checked the topic, delete it on broker {case.broker}", f"rm {shell_quote(case.subject)}"
     )
 
 
-def _scrub_again(case: Case) -> str:
+def _scrub_again(case: Case) -> Advice:
     scrub = case.command("cluster", "scrub", names=(str(case.broker),))
     return advise(f"on broker {case.broker}, check the file's owner and permissions, and the disk (dmesg). Then", scrub)
 
 
-def _replace_disk(case: Case) -> str:
+def _replace_disk(case: Case) -> Advice:
     scrub = case.command("cluster", "scrub")
     return join_steps(advise("check that the other brokers' logs are intact", scrub), "Then replace this disk")
 
 
-def _return_replica(case: Case) -> str:
+def _return_replica(case: Case) -> Advice:
     return "start that broker. If it is gone for good, replace or decommission it"
 
 
-def _repair_copy(case: Case) -> str:
+def _repair_copy(case: Case) -> Advice:
     if case.has_unusable_store:
         return advise_store_repair(case.snapshot)
     name, _, number = case.subject.rpartition("-")
@@ -211,12 +215,12 @@ def _repair_copy(case: Case) -> str:
         return f"{text}. If the objects are lost, a leader copies its segments again by itself"
     text += f". If the objects are lost, only a leader copies its segments again, so let broker {case.broker} lead"
     if partition.replicas[0] == case.broker and case.broker in partition.isr:
-        return advise(text, case.command("cluster", "elect", names=(f"{name}:{number}",)))
+        return advise(text, case.change("cluster", "elect", names=(f"{name}:{number}",)))
     return f"{text}: put it first among the replicas, and run doctor again"
 
 
-def _confirm_tiering_off(case: Case) -> str:
-    confirm = case.command("config", "set", "topic", names=(case.subject, "remote.log.delete.on.disable=true"))
+def _confirm_tiering_off(case: Case) -> Advice:
+    confirm = case.change("config", "set", "topic", names=(case.subject, "remote.log.delete.on.disable=true"))
     return advise("if they are not needed", confirm)
 
 
@@ -226,19 +230,19 @@ def _trim(case: Case) -> str:
     return case.command("topic", "trim", f"--partition={partition}", f"--before={offset}", names=(topic,))
 
 
-def _close_gap(case: Case) -> str:
+def _close_gap(case: Case) -> Advice:
     return advise("restore the cluster from its backup; or discard all records before the gap's end", _trim(case))
 
 
-def _delete_unreferenced(case: Case) -> str:
+def _delete_unreferenced(case: Case) -> Advice:
     return advise("to delete them now, together with the log's own records before that offset", _trim(case))
 
 
-def _end_sharing(case: Case) -> str:
+def _end_sharing(case: Case) -> Advice:
     return "keep only one of the two clusters. Once the other is gone for good, delete this file on each broker"
 
 
-REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
+REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], Advice]]]] = {
     Reason.SETTING_UNUSABLE: (Severity.WARNING, _unset_setting),
     Reason.FOREIGN_FOLDER: (Severity.NOTE, _move_folder),
     Reason.LOG_FOLDER_TAKEN: (Severity.CRITICAL, _free_log_folder),

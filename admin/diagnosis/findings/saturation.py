@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.addresses import suggest_change
+from admin.diagnosis.findings.node_remedies import JOIN_WITH_KEY
+from admin.diagnosis.remedy import Advice, advise, join_steps
 from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Broker, Snapshot
 from protocol.extensions.saturation_status import Saturation
@@ -19,12 +20,13 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(kind, Severity.NOTE, f"broker {broker.id} on {broker.host} {text}", remedy, str(broker.id))
 
 
-def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, str, str]]:
+def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, str, Advice]]:
     """Yields the kind, text and remedy for each resource that a broker is short of."""
     status = broker.saturation
     if cpu := status.cpu:
-        join = ["sudo barnabas join ID HOST --key cluster.key"] if is_generated(snapshot) else []
-        rebalance = suggest_command(snapshot, "cluster", "rebalance")
+        join = [JOIN_WITH_KEY] if is_generated(snapshot) else []
+        rebalance = suggest_change(snapshot, "cluster", "rebalance")
+        limit = suggest_change(snapshot, "quota", "set", "user", "USER", "request_percentage=30", placeholder="USER")
         yield (
             kinds.CPU_SATURATED,
             f"has been running or waiting for a CPU {cpu.level:.0%} of the last minutes, so requests wait"
@@ -32,10 +34,7 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, 
             join_steps(
                 "check for other busy programs on that machine, and let producers batch (linger.ms)",
                 advise("A node uses one core, so for more capacity add nodes and rebalance", *join, rebalance),
-                advise(
-                    "Or limit a user",
-                    suggest_command(snapshot, "quota", "set", "user", "USER", "request_percentage=30"),
-                ),
+                advise("Or limit a user", limit),
             ),
         )
     if memory := status.memory:
@@ -52,7 +51,7 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, 
             + _name_users(requests, "requests"),
             advise(
                 "unless the load is temporary, use a faster disk, or limit a user",
-                suggest_command(snapshot, "quota", "set", "user", "USER", "producer_byte_rate=10MB"),
+                suggest_change(snapshot, "quota", "set", "user", "USER", "producer_byte_rate=10MB", placeholder="USER"),
             ),
         )
     if producers := status.new_producers:

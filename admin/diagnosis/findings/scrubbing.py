@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
-from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.addresses import suggest_change
 from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import pluralize
@@ -31,9 +31,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(kinds.SEGMENTS_REPAIRED, Severity.NOTE, text, remedy)
         if status.is_overdue:
             text = f"the scrubber of broker {broker.id} needs more than twice barnabas.scrub.interval.ms for a pass"
-            setting = ("barnabas.scrub.max.bytes.per.second=20000000",)
-            remedy = advise("let it read faster", suggest_command(snapshot, "config", "set", "cluster", names=setting))
-            yield Finding(kinds.SCRUB_OVERDUE, Severity.WARNING, text, remedy)
+            setting = "barnabas.scrub.max.bytes.per.second=20000000"
+            faster = suggest_change(snapshot, "config", "set", "cluster", setting)
+            yield Finding(kinds.SCRUB_OVERDUE, Severity.WARNING, text, advise("let it read faster", faster))
 
 
 def last_pass_age_s(snapshot: Snapshot) -> float | None:

@@ -9,7 +9,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.remedy import Advice, advise, join_steps
 from admin.diagnosis.setups import Setup, find_setup, suggest_compose
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text, pluralize, size_text
@@ -34,8 +34,8 @@ def is_store_missing_everywhere(snapshot: Snapshot) -> bool:
     return bool(known) and all("metrics.port" in each and STORE_ERROR_KEY not in each for each in known)
 
 
-def advise_store_repair(snapshot: Snapshot) -> str:
-    text = "repair the store, and the brokers continue by themselves"
+def advise_store_repair(snapshot: Snapshot) -> Advice:
+    text: Advice = "repair the store, and the brokers continue by themselves"
     if find_setup(snapshot) is Setup.COMPOSE:
         text = advise(
             f"{text}. If it is a service of this project, start all services", suggest_compose(snapshot, "start")

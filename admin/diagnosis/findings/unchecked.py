@@ -14,6 +14,7 @@ from admin.diagnosis.down_nodes import find_host
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.node_remedies import advise_doctor_on_node
 from admin.diagnosis.findings.quorum import METADATA
+from admin.diagnosis.remedy import Advice
 from admin.diagnosis.snapshot import Broker, Snapshot, UnknownProblem
 
 _ASK_AGAIN: Final = (
@@ -48,7 +49,7 @@ def _describe_gaps(broker: Broker, snapshot: Snapshot) -> Finding:
     """
     text = f"broker {broker.id} on {find_host(snapshot, broker.id)} could not be checked ({', '.join(broker.unknown)})"
     if snapshot.no_quorum:  # Requests then time out on a healthy broker too.
-        remedy = "check again once the controllers have a leader"
+        remedy: Advice = "check again once the controllers have a leader"
     else:
         text += f": {some(dict.fromkeys(broker.unknown.values()))}"
         remedy = advise_doctor_on_node(
@@ -71,6 +72,6 @@ def _describe_problem(broker: Broker, problem: UnknownProblem, snapshot: Snapsho
     )
 
 
-def _suggest_newer_release(broker: Broker, snapshot: Snapshot) -> str:
+def _suggest_newer_release(broker: Broker, snapshot: Snapshot) -> Advice:
     text = f"upgrade this machine, or run doctor on {find_host(snapshot, broker.id)}, which has the broker's release"
     return advise_doctor_on_node(snapshot, broker.id, text)

@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
-from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.remedy import advise, join_steps
+from admin.diagnosis.findings.addresses import suggest_change, suggest_command
+from admin.diagnosis.remedy import Command, advise, join_steps
 from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Snapshot, Topic
 from common.quantities import pluralize
@@ -87,7 +87,7 @@ def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[F
             "applications can create topics with a single replica, as several frameworks do by default",
             advise(
                 "set a minimum",
-                suggest_command(snapshot, "config", "set", "cluster", f"{MIN_REPLICAS}={_GROWN_REPLICAS}"),
+                suggest_change(snapshot, "config", "set", "cluster", f"{MIN_REPLICAS}={_GROWN_REPLICAS}"),
             ),
         )
 
@@ -103,7 +103,7 @@ def _find_few_replicas(snapshot: Snapshot, topic: Topic, defaults: _Defaults) ->
             f"topic {topic.name} has {pluralize(replicas, 'replica')} instead of {defaults.replicas}, and may not "
             "survive the loss of a broker"
         )
-        fix = suggest_command(snapshot, "cluster", "reassign", f"--replicas={defaults.replicas}", names=[topic.name])
+        fix = suggest_change(snapshot, "cluster", "reassign", f"--replicas={defaults.replicas}", names=[topic.name])
         yield _build_finding(snapshot, kinds.TOPIC_REPLICAS, topic, text, fix)
 
 
@@ -125,11 +125,11 @@ def _find_weak_settings(snapshot: Snapshot, topic: Topic, defaults: _Defaults) -
             f"{' and '.join(f'{key}={own[key]}' for key in risks)}, {' or '.join(risks.values())} can lose "
             "acknowledged records"
         )
-        fix = suggest_command(snapshot, "config", "unset", "topic", names=[topic.name, *risks])
+        fix = suggest_change(snapshot, "config", "unset", "topic", names=[topic.name, *risks])
         yield _build_finding(snapshot, kinds.TOPIC_DURABILITY, topic, text, fix)
 
 
-def _build_finding(snapshot: Snapshot, kind: kinds.Kind, topic: Topic, text: str, fix: str) -> Finding:
+def _build_finding(snapshot: Snapshot, kind: kinds.Kind, topic: Topic, text: str, fix: Command) -> Finding:
     accept = suggest_command(snapshot, "topic", "accept", names=[topic.name])
     remedy = join_steps(advise("if that is intended, accept it", accept), advise("Otherwise, correct it", fix))
     return Finding(kind, Severity.NOTE, text, remedy, topic.name, topic=topic.name)

@@ -7,7 +7,7 @@ from confluent_kafka import Producer
 
 from admin.diagnosis.collector import SnapshotCollector
 from admin.diagnosis.findings.refusals import describe_refusals
-from admin.diagnosis.remedy import advise
+from admin.diagnosis.remedy import advise, format_remedy
 from admin.watch.checks import evaluate_snapshot
 from client.addresses import parse_addresses
 from client.advice import command
@@ -59,7 +59,7 @@ def follow(node, remedy, choice=""):
 
 
 REMEDIES = {
-    "no-limit": lambda finding: finding.remedy,
+    "no-limit": lambda finding: finding.advice,
     "offsets": lambda finding: advise("run", *list_commands(finding.remedy, "If it will never read")),
     "higher-limit": lambda finding: advise(
         "run", f"barnabas config set group {finding.group} barnabas.lag.stuck.ms=2h"
@@ -72,7 +72,7 @@ REMEDIES = {
 def test_the_command_ends_the_problem_without_a_loss(node, name):
     finding = stop_group(node, name)
     follow(node, finding.remedy, "start its application")
-    follow(node, REMEDIES[name](finding))
+    follow(node, format_remedy(REMEDIES[name](finding)))
     poll(lambda: check(node, name), lambda result: not result[0] and finding.key not in result[1], pause_s=0.2)
 
 

@@ -109,7 +109,7 @@ def render(node):
 
 
 def read_call(call):
-    """Returns the line that a call of `command` or `suggest_command` builds, if the source shows all its words."""
+    """Returns the line that a call such as `suggest_command` builds, if the source shows all its words."""
     words = [each for each in call.args if not (isinstance(each, ast.Name) and each.id == "snapshot")]
     for names in (each.value for each in call.keywords if each.arg == "names"):
         if not isinstance(names, ast.List | ast.Tuple):
@@ -132,6 +132,10 @@ def test_the_commands_in_the_source():
         parts = {part for each in nodes if isinstance(each, ast.JoinedStr) for part in each.values}
         for node in set(nodes) - docstrings - parts:
             lines += COMMAND.findall(render(node))
-            if isinstance(node, ast.Call) and re.search(r"(^|\.|suggest_)command$", ast.unparse(node.func)):
+            if isinstance(node, ast.Call) and re.search(r"(^|\.|suggest_)(command|change)$", ast.unparse(node.func)):
                 lines += filter(None, [read_call(node)])
     check(lines)
+
+
+def test_no_command_has_a_sudo_that_a_node_in_a_folder_would_keep():
+    assert [path.name for path in CHECKS if '"sudo barnabas ' in path.read_text()] == [], "use `as_root`"

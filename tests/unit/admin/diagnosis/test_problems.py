@@ -8,7 +8,7 @@ from admin.diagnosis.down_nodes import find_node_states
 from admin.diagnosis.finding import Severity, is_ignored
 from admin.diagnosis.findings import findings
 from admin.diagnosis.problems import group_problems
-from admin.diagnosis.remedy import advise, split_remedy
+from admin.diagnosis.remedy import advise, format_remedy, list_display_lines
 from admin.diagnosis.snapshot import LogDir, Outcome
 from commands.client.doctor import show
 from tests.features.doctor.record import RECORDED
@@ -111,11 +111,14 @@ def test_a_text_begins_with_a_word_and_no_command_is_inside_a_sentence(kind):
     BROKEN[kind](snapshot)
     for each in findings(snapshot):
         assert not re.match("orders|__|kafka-|readers|barnabas", each.text), "a name must not be capitalized"
-        lines = split_remedy(each.remedy)
+        lines = list_display_lines(each.advice)
         assert not lines[0].is_command
         assert not [line.text for line in lines if not line.is_command and "barnabas " in line.text]
 
 
 def test_a_name_cannot_add_a_command():
     name = "x\n  rm -r data"
-    assert [each.is_command for each in split_remedy(advise(f"move {name}", f"mv '{name}' elsewhere"))] == [False, True]
+    advice = advise(f"move {name}", f"mv '{name}' elsewhere")
+    assert [each.is_command for each in list_display_lines(advice)] == [False, True]
+    assert [each.startswith(" ") for each in format_remedy(advice).split("\n")] == [False, True]
+    assert "\n" not in format_remedy(f"move {name}")

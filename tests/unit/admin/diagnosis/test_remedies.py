@@ -7,6 +7,7 @@ import pytest
 from admin.diagnosis import kinds
 from admin.diagnosis.findings import findings
 from admin.diagnosis.findings.disk_space import advise_freeing, find_local_retention
+from admin.diagnosis.remedy import format_remedy
 from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Outcome, Snapshot
 from client.advice import advising_for, advising_viewer, command
 from commands.connecting.caller import COMPOSE_SERVICE, detect_caller
@@ -105,7 +106,7 @@ def test_no_change_of_metadata_is_suggested_without_a_quorum(kind):
     snapshot = healthy()
     BROKEN[kind](snapshot)
     snapshot.no_quorum = "no leader"
-    text = "\n".join(each.remedy + each.last_resort for each in findings(snapshot))
+    text = "\n".join(each.remedy + format_remedy(each.last_resort) for each in findings(snapshot))
     changes = ("config set", "config unset", "cluster elect", "cluster reassign", "cluster upgrade", "decommission 3")
     assert [each for each in changes if f"barnabas {each}" in text] == []
 
@@ -118,6 +119,23 @@ def test_the_advice_names_every_placeholder_of_its_commands(kind, setup):
     for each in findings(set_up(snapshot, setup) if snapshot.brokers else snapshot):
         for advice, lines in re.findall(r"^(\S.*):((?:\n  .*)+)", each.remedy, re.MULTILINE):
             assert [word for word in lines.split() if re.fullmatch("[A-Z_]{2,}", word) and word not in advice] == []
+
+
+@pytest.mark.parametrize("name", ["USER", "DIR", "TIME"])
+def test_a_topic_is_not_taken_for_a_placeholder(name):
+    snapshot = healthy()
+    snapshot.topics[2].name, snapshot.topics[2].min_isr = name, 3
+    [finding] = findings(snapshot)
+    assert finding.remedy == (
+        f"let it tolerate one failure:\n  barnabas config set topic {name} min.insync.replicas=2 -b kafka-1:9092"
+    )
+
+
+def test_a_name_is_not_taken_for_a_command_that_needs_a_quorum():
+    snapshot = healthy()
+    snapshot.no_quorum, snapshot.dead_letter_problems = "no leader", {"barnabas topic create": "its topic is missing"}
+    [finding] = [each for each in findings(snapshot) if each.kind == kinds.DEAD_LETTER_TOPIC_UNUSABLE]
+    assert "barnabas config get group 'barnabas topic create'" in finding.remedy
 
 
 @pytest.mark.parametrize("service", ["client_listener", "registry"])
@@ -179,9 +197,9 @@ def test_no_shorter_retention_is_offered_while_retention_is_paused():
     snapshot = healthy()
     snapshot.topics[2].partitions[0].size_bytes, snapshot.topics[2].retention_ms = 40 * GB, -1
     full = snapshot.brokers[0]
-    assert "retention.ms=1000" in advise_freeing(snapshot, full, 1000)
+    assert "retention.ms=1000" in format_remedy(advise_freeing(snapshot, full, 1000))
     full.safeguards = [Safeguard(reason=Reason.RETENTION_PAUSED, subject="barnabas.retention.paused", detail="")]
-    assert "retention.ms=1000" not in advise_freeing(snapshot, full, 1000)
+    assert "retention.ms=1000" not in format_remedy(advise_freeing(snapshot, full, 1000))
 
 
 ADMIN = Target(config="/etc/barnabas/admin.properties", saved_as="/etc/barnabas/admin.properties")
