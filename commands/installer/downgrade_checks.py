@@ -1,6 +1,6 @@
 """Checks whether it is safe to replace this release with an older one.
 
-Usage: `PYTHON -I THIS_FILE PREFIX [--warn]`.
+Usage: `PYTHON -I THIS_FILE PREFIX`.
 
 The checks belong to this release, because the older release cannot know which features it lacks. But they run on the
 older release's Python, because this release may be broken. So this file imports only the standard library, and it finds
@@ -19,7 +19,6 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 import sys
 from contextlib import suppress
 from importlib import import_module
@@ -31,12 +30,6 @@ SYSTEM_PREFIX: Final = Path("/opt/barnabas")
 SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
 UNIT: Final = Path("/etc/systemd/system/barnabas.service")
 SECRET_KEY: Final = "barnabas.backup.secret"
-RESTORE_ADVICE: Final = 'see "Going back by a restore" in run/upgrade.md of the manual'
-UNCHECKED_LEVELS: Final = (
-    "the cluster's feature levels cannot be checked, because no node of this installation serves. If `barnabas cluster "
-    "upgrade` has raised one that the older release does not support, the node will not start: then run the newer "
-    f"package again, or {RESTORE_ADVICE}"
-)
 _NODE_FILES: Final = ("cluster.key", "server.properties", "node.env")
 _SECRET: Final = re.compile(r'barnabas[._]backup[._]secret\b|"backup_secret"\s*:\s*"', re.IGNORECASE)
 """Matches any of the ways to configure the backup's encryption secret: the setting, its environment variables, or the
@@ -45,7 +38,7 @@ field in the cluster key.
 _SIZE_MAX: Final = 1 << 20
 
 
-def check(prefix: Path, *, warns_of_levels: bool) -> None:
+def check(prefix: Path) -> None:
     """Exits with an error message if it is unsafe to replace the release in `prefix` with an older release.
 
     Run this with the Python interpreter of the older release. The function imports that release's modules to find out
@@ -63,8 +56,6 @@ def check(prefix: Path, *, warns_of_levels: bool) -> None:
                     f"barnabas: {file} has the secret of an encrypted backup, which the older release can neither read "
                     "nor continue. Stay on the installed release; see run/upgrade.md in the manual. Nothing was changed"
                 )
-    if warns_of_levels and not (units and _is_serving()):
-        print(f"barnabas: warning: {UNCHECKED_LEVELS}", file=sys.stderr)
 
 
 def _reads_encrypted_backup() -> bool:
@@ -114,12 +105,5 @@ def _read_without_comments(file: Path) -> str:
     return "\n".join(line for line in map(str.strip, text.splitlines()) if not line.startswith(("#", "!", ";")))
 
 
-def _is_serving() -> bool:
-    try:
-        return subprocess.run(["systemctl", "is-active", UNIT.name], capture_output=True, check=False).returncode == 0
-    except OSError:
-        return False
-
-
 if __name__ == "__main__":
-    check(Path(sys.argv[1]), warns_of_levels="--warn" in sys.argv[2:])
+    check(Path(sys.argv[1]))

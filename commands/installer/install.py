@@ -13,8 +13,10 @@ from commands.installer.file_edits import record_edit
 from commands.installer.local_node import EXEC_START, LocalNode
 from commands.installer.releases import LINK_FOLDER, VENV_MARKER, Releases
 from commands.installer.rules import (
+    OLDEST_COMPATIBLE_RELEASE,
     VENV,
     FileEdit,
+    NodeState,
     Phase,
     choose_command_line,
     choose_installation,
@@ -26,8 +28,10 @@ from commands.setup.default_changes import has_header
 from commands.setup.file_changes import read_settings
 from commands.setup.host_checks import succeeds_as
 from commands.setup.plan import Plan, SetupError
+from commands.setup.services import run_tool
 from commands.setup.units import UNIT_FOLDER
 from commands.terminal.rows import warn
+from common.listing import some_of
 from common.packages import RELEASE_FILE
 from config.property_file import read_text
 
@@ -40,6 +44,8 @@ def run(options: argparse.Namespace) -> None:
     active = releases.read_active()
     environment = _find_environment(releases, node) if active in (None, VENV) else None
     _check_nothing_is_overwritten(releases, environment)
+    if node.state is NodeState.SERVING:
+        _check_rolling_upgrade(node, _read_version(environment) if environment else active)
     if active not in (None, release) and not is_older(active, release):
         _run_downgrade_checks(releases)
     _check_program(unpacked / "bin" / "barnabas", releases, node)
@@ -81,12 +87,36 @@ def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) 
             raise SetupError(f"{link} belongs to another installation: remove that, or move the file away")
 
 
+def _read_version(environment: Path) -> str | None:
+    """Returns the version of Barnabas in a virtual environment, or None if its command no longer runs."""
+    try:
+        return run_tool(str(environment / "bin" / "barnabas"), "version").removeprefix("barnabas ").partition(" ")[0]
+    except (SetupError, OSError):
+        return None
+
+
+def _check_rolling_upgrade(node: LocalNode, serving: str | None) -> None:
+    """Raises SetupError if this release would run beside nodes that are too old for it.
+
+    Nodes do not report their release, so the release that this machine's node is `serving` stands for theirs.
+    """
+    # Without the key, the check whether the node can stop refuses anyway.
+    if is_older(serving, OLDEST_COMPATIBLE_RELEASE) and node.has_key and (others := node.list_other_nodes()):
+        raise SetupError(
+            f"this node runs release {serving}, and its cluster has other nodes ({some_of(others)}). The new release "
+            f"cannot run beside releases before {OLDEST_COMPATIBLE_RELEASE}. Nothing was changed.\n"
+            f"Upgrade every node to {OLDEST_COMPATIBLE_RELEASE} first. Or stop every node, before you run this "
+            "package on any of them:\n"
+            "  sudo barnabas service stop"
+        )
+
+
 def _run_downgrade_checks(releases: Releases) -> None:
     """Runs the installed release's downgrade checks before an older release replaces it. Raises SetupError if a check
     fails.
 
-    Only the installed release knows which of its features the older release may lack. Release 0.5.0 has no downgrade
-    checks.
+    Only the installed release knows which of its features the older release may lack. A virtual environment has
+    no such checks.
     """
     checks = releases.current / CHECKS_FILE
     if checks.exists():

@@ -12,6 +12,7 @@ from typing import Final
 
 from client.availability.admin_source import observe_for_stop
 from client.availability.rules import Allowances, describe_obstacles
+from client.cluster import brokers
 from client.errors import ClientError
 from client.features import describe_features
 from commands.connecting.target import SYSTEM_DIRECTORY
@@ -94,6 +95,14 @@ class LocalNode:
                 wait_until_each_can_stop(client, [self.setup.node.id], allowances, timeout_s)
         except ClientError as error:
             raise SetupError(f"{error}\n{_STOP_ADVICE}") from None
+
+    def list_other_nodes(self) -> list[int]:
+        """Returns the ids of the cluster's other nodes, including those that are down."""
+        try:
+            with self.setup.connect() as client:
+                return sorted({each.broker_id for each in brokers(client)} - {self.setup.node.id})
+        except ClientError as error:
+            raise SetupError(f"it is unknown whether the cluster has other nodes: {error}\n{_STOP_ADVICE}") from None
 
     def read_feature_levels(self) -> dict[str, int]:
         with self.setup.connect() as client:

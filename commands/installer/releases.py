@@ -40,12 +40,6 @@ SYSTEM_PREFIX: Final = downgrade_checks.SYSTEM_PREFIX
 LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
-_FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
-"""The first release whose installer warns if it cannot check the cluster's feature levels during a rollback.
-
-A rollback runs the installer of the release that it returns to. If that installer is too old to warn, the rollback
-script prints the warning itself.
-"""
 _TEMPORARY: Final = ".barnabas-temporary"
 """The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
 
@@ -174,9 +168,8 @@ class Releases:
 
         The lines contain the checks' source code, so the script needs no file from the new release.
         """
-        options = ["--warn"] if is_older(previous, _FIRST_WITH_LEVEL_WARNING) else []
         source = Path(downgrade_checks.__file__).read_text(encoding="utf-8")
-        command = shlex.join([str(self.locate_python(previous)), "-I", "-c", source, str(self.prefix), *options])
+        command = shlex.join([str(self.locate_python(previous)), "-I", "-c", source, str(self.prefix)])
         return ['case " $* " in', '*" -h "* | *" --help "*) ;;', f"*) {command} || exit ;;", "esac"]
 
     def activate(self, release: str) -> None:

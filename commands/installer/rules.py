@@ -12,16 +12,23 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from client.availability.rules import PartitionState
-from commands.installer.downgrade_checks import RESTORE_ADVICE
 from commands.setup.node_settings import is_needed_for_quorum
 from commands.setup.plan import SetupError
 from common.listing import some_of
 
 VENV: Final = "venv"
 """The release name that stands for an installation in a Python virtual environment."""
+OLDEST_COMPATIBLE_RELEASE: Final = "0.9.0"
+"""The oldest release whose nodes may run beside those of this one. It is always the previous release."""
 NO_PREVIOUS_RELEASE: Final = (
-    "this machine has no previous release to go back to. Run the older release's package instead. That of 0.5.0 needs "
-    '`sudo barnabas uninstall` first, which keeps all data; see "Installing an older release" in run/upgrade.md'
+    "this machine has no previous release to go back to. Run the older release's package instead; see "
+    '"Installing an older release" in run/upgrade.md'
+)
+_RESTORE_ADVICE: Final = 'see "Going back by a restore" in run/upgrade.md of the manual'
+UNCHECKED_LEVELS: Final = (
+    "the cluster's feature levels cannot be checked, because no node of this installation serves. If `barnabas cluster "
+    "upgrade` has raised one that the older release does not support, the node will not start: then run the newer "
+    f"package again, or {_RESTORE_ADVICE}"
 )
 _PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
 
@@ -98,11 +105,7 @@ class Action(Enum):
     RESTART = auto()
     AWAIT_SYNC = auto()
     RESTART_WATCHER = auto()
-    """Restarts the watcher (`doctor --watch`).
-
-    The node must be restarted before the watcher. In release 0.4.0, a watcher that has just started reports every
-    problem without delay. Such a watcher would report a restarting node as down.
-    """
+    """Restarts the watcher (`doctor --watch`), once the node is back."""
     FINISH = auto()
 
 
@@ -205,7 +208,7 @@ def check_features(release: str, levels: Mapping[str, int], supported: Mapping[s
         if not lowest <= level <= highest:
             raise SetupError(
                 f"the cluster has {name}={level}, and {describe_release(release)} supports only {lowest} to {highest}, "
-                f"so the node would not start. Stay on the installed release, or {RESTORE_ADVICE}"
+                f"so the node would not start. Stay on the installed release, or {_RESTORE_ADVICE}"
             )
 
 

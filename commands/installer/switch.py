@@ -9,11 +9,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from commands.installer.downgrade_checks import UNCHECKED_LEVELS
 from commands.installer.file_edits import apply_edit
 from commands.installer.local_node import LocalNode
 from commands.installer.releases import Releases
 from commands.installer.rules import (
+    UNCHECKED_LEVELS,
     Action,
     NodeState,
     Phase,

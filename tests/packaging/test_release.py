@@ -6,6 +6,7 @@ import shutil
 import pytest
 import yaml
 
+from commands.installer.rules import OLDEST_COMPATIBLE_RELEASE
 from common.version import __version__
 from hatch_build import REPOSITORY_VARIABLE, build_version
 from ops.release import ReleaseError, build, lock, publish
@@ -34,6 +35,7 @@ def test_the_previous_release_of_the_tests_is_that_of_the_changelog():
     released = re.findall(r"(?m)^## (\d\S+)", (ROOT / "CHANGELOG.md").read_text())
     # The commit of a release cannot name itself, so it still names the release before it.
     assert version in (released[:2] if __version__ == released[0] else released[:1])
+    assert version == OLDEST_COMPATIBLE_RELEASE
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,16 @@ from ops.release.package_runtime import SITE_PACKAGES, compile_sources
 from protocol.features import LATEST_METADATA_VERSION
 from tests.support.launcher import ROOT
 from tests.support.needs import needs_linux, needs_tool
-from tests.support.releases import write_source_archive
+from tests.support.releases import build_checkout, write_source_archive
+
+_MAKE_PACKAGE = """\
+import pathlib, sys
+from common.version import __version__
+from ops.release import package
+wheel, folder = map(pathlib.Path, sys.argv[1:])
+package.assemble(wheel, folder / "release", is_quick=True)
+package.pack(folder / "release", __version__, folder, is_quick=True)
+"""
 
 
 def _make_folder():
@@ -53,6 +62,17 @@ def build_package(version="90.0.0", first_command=":"):
     launcher = (package.SCRIPTS / "launcher.sh").read_text()
     (tree / "bin" / "barnabas").write_text(launcher.replace("\n", f"\n{first_command}\n", 1))
     return package.pack(tree, version, _make_folder(), is_quick=True)
+
+
+@functools.cache
+def build_released_package(commit):
+    """Returns the package of an earlier release, as that release's own scripts make it."""
+    _assemble()  # It checks for the tools, and fills the cache of the runtime.
+    folder = _make_folder()
+    words = [sys.executable, "-c", _MAKE_PACKAGE, build_wheel(commit), folder]
+    subprocess.run(words, cwd=build_checkout(commit), check=True)
+    [found] = folder.glob("*.run")
+    return found
 
 
 @functools.cache

@@ -1,10 +1,13 @@
-"""Follows run/upgrade.md on hosts that 0.4.0 has set up."""
+"""Follows run/upgrade.md on hosts that the previous release, or 0.4.0, has set up."""
 
 import pytest
 
+from commands.installer.rules import OLDEST_COMPATIBLE_RELEASE as PREVIOUS_VERSION
+from common.version import __version__
 from tests.features.setup.manual_operator import DEADLINE_S, NAMES, Operator
 from tests.features.setup.package_hosts import VENV_RELEASE, assert_runs, follow_on, package_hosts, read_generated_files
-from tests.support.builds import build_package
+from tests.support.builds import build_package, build_released_package
+from tests.support.releases import PREVIOUS_RELEASE
 from tests.support.systemd_hosts import PYTHON, USER
 from tests.support.waiting import poll
 
@@ -15,8 +18,12 @@ SHOW_PROCESS = "systemctl show -P MainPID barnabas"
 
 
 def test_three_hosts_upgrade_and_go_back_under_an_application():
-    with package_hosts(VENV_RELEASE) as network:
+    """Two hosts begin with the previous release's package, and the third with its virtual environment."""
+    with package_hosts(PREVIOUS_RELEASE) as network:
         operator = Operator(network, PYTHON)
+        for name in NAMES[:2]:
+            operator.hosts[name].put_package(build_released_package(PREVIOUS_RELEASE))
+            operator.run(name, INSTALL)
         operator.follow("run/production", "The first machine")
         operator.run(NAMES[0], "sudo barnabas client shop; sudo barnabas topic create shop.in shop.out -p 3")
         operator.follow("run/production", "Three machines")
@@ -24,7 +31,7 @@ def test_three_hosts_upgrade_and_go_back_under_an_application():
         operator.start_application()
         files = {name: read_generated_files(host) for name, host in operator.hosts.items()}
         for host in operator.hosts.values():
-            host.put_package(build_package())
+            host.put_package(build_package(__version__))
 
         operator.run(NAMES[2], "sudo barnabas service stop")
         process = operator.run(NAMES[0], SHOW_PROCESS)
@@ -36,21 +43,42 @@ def test_three_hosts_upgrade_and_go_back_under_an_application():
 
         for name, host in operator.hosts.items():
             follow_on(operator, name, "run/upgrade", "Upgrading")
-            assert_runs(host, "90.0.0")
-            host.run("grep -x barnabas.sasl.revocation.enable=true /etc/barnabas/server.properties")
+            assert_runs(host, __version__)
             operator.await_progress()
-        operator.await_health(NAMES[0])
+            for each in NAMES[:2]:  # After the first upgrade, their commands are of different releases.
+                operator.await_health(each)
 
         operator.run(NAMES[1], "sudo rm /opt/barnabas/current/python/bin/python3; ! barnabas version")
         for name, host in operator.hosts.items():
             follow_on(operator, name, "run/upgrade", "Going back")
-            assert_runs(host, None)
-            assert "barnabas 0.4.0 " in operator.run(name, "barnabas version")
+            assert_runs(host, None if name == NAMES[2] else PREVIOUS_VERSION)
+            assert f"barnabas {PREVIOUS_VERSION} " in operator.run(name, "barnabas version")
             assert read_generated_files(host) == files[name]
             operator.await_progress()
         operator.await_health(NAMES[0])
         operator.stop_and_check_application()
         assert operator.app.run("cat failures").output == ""
+
+
+def test_an_older_cluster_is_upgraded_only_while_its_nodes_are_stopped():
+    with package_hosts(VENV_RELEASE) as network:
+        hosts = first, second = [network.add(name) for name in NAMES[:2]]
+        first.run("barnabas init host1.example; barnabas produce orders first-order")
+        second.write_file("cluster.key", first.read_file("/etc/barnabas/cluster.key"), mode=0o600)
+        second.run("barnabas join 2 host2.example --key cluster.key")
+        for host in hosts:
+            host.put_package(build_package())
+        for host, other in ((second, 1), (first, 2)):  # The first host's node is the only one left.
+            before = (read_generated_files(host), host.run(f"{SHOW_PROCESS}; ls -A /opt/barnabas"))
+            said = host.run(f"! {INSTALL} --yes", user=USER).output
+            assert f"runs release 0.4.0, and its cluster has other nodes ({other})" in said
+            assert (read_generated_files(host), host.run(f"{SHOW_PROCESS}; ls -A /opt/barnabas")) == before
+            host.run(said.splitlines()[-1], user=USER)
+        for host in hosts:
+            host.run(f"{INSTALL}; sudo barnabas service start", user=USER)
+            assert_runs(host, "90.0.0")
+            host.run("grep -x barnabas.sasl.revocation.enable=true /etc/barnabas/server.properties")
+        assert "first-order" in second.run("barnabas consume orders -e").output
 
 
 def test_one_host_outlives_its_python_a_broken_release_and_uninstalling():

@@ -34,6 +34,7 @@ class Machine:
 
     state = NodeState.SERVING
     has_key = True
+    other_nodes = (2, 3)
     python = sys.executable
 
     def __init__(self, folder, patch, first):
@@ -95,6 +96,9 @@ class Machine:
 
     def plan_stop_check(self, plan, timeout_s):
         plan.add("can-stop", lambda: setattr(self, "may_stop", True))
+
+    def list_other_nodes(self):
+        return self.other_nodes
 
     def read_feature_levels(self):
         return self.levels

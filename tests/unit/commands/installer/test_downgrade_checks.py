@@ -32,7 +32,7 @@ def test_its_copies_of_names_are_right():
 
 def test_this_release_passes(tmp_path, monkeypatch, encrypted_node):
     monkeypatch.setattr(sys, "path", list(sys.path))
-    check(tmp_path, warns_of_levels=False)
+    check(tmp_path)
 
 
 @pytest.fixture
@@ -66,20 +66,13 @@ def host(tmp_path, monkeypatch):
     ids=["key", "latin-1", "utf-16", "node.env", "own variables", "own settings", "drop-in"],
 )
 def test_it_finds_the_secret_wherever_the_service_gets_it(host, prefix, file, text, encoding):
-    check(host / prefix, warns_of_levels=False)
+    check(host / prefix)
     write(host / file)
     (host / file).write_bytes(text.encode(encoding))
     with pytest.raises(SystemExit, match=f"{file} has the secret of an encrypted backup") as refusal:
-        check(host / prefix, warns_of_levels=False)
+        check(host / prefix)
     assert SECRET not in str(refusal.value)
-    check(host / "another installation", warns_of_levels=False)
-
-
-@pytest.mark.parametrize("is_serving", [False, True])
-def test_it_warns_of_the_levels_unless_the_node_serves(host, monkeypatch, capsys, is_serving):
-    monkeypatch.setattr(downgrade_checks, "_is_serving", lambda: is_serving)
-    check(host / "opt", warns_of_levels=True)
-    assert ("levels cannot be checked" in capsys.readouterr().err) != is_serving
+    check(host / "another installation")
 
 
 def write_python(file, keys):
@@ -117,12 +110,6 @@ def test_the_script_refuses_a_release_that_cannot_read_the_backup(tmp_path, encr
     assert code == 1 and "encrypted backup" in said
     assert run_rollback_script(tmp_path, "0.5.0-a", [], "--help") == (0, "")
     assert run_rollback_script(tmp_path, "0.6.0-a", [SECRET_KEY]) == (0, "")
-
-
-def test_the_script_warns_for_a_release_that_does_not(tmp_path, encrypted_node):
-    shutil.rmtree(encrypted_node)
-    code, said = run_rollback_script(tmp_path, "0.5.0-a", [])
-    assert code == 0 and "levels cannot be checked" in said
 
 
 def test_an_older_package_runs_the_checks_of_the_installed_release(tmp_path, monkeypatch, encrypted_node):

@@ -11,6 +11,7 @@ from commands.installer.rules import VENV, NodeState, Phase
 from commands.setup.plan import SetupError
 from commands.terminal.questions import NotConfirmedError
 from common.packages import RELEASE_FILE
+from tests.unit.commands.installer.layouts import read_layout
 from tests.unit.commands.installer.machine import KEY, SETTINGS, A, B, C, KilledError, Machine, write
 
 
@@ -59,6 +60,39 @@ def test_a_raised_level_keeps_the_node_on_its_release(machine):
     with pytest.raises(SetupError, match=r"new\.version=1"):
         machine.roll_back()
     assert machine.releases.read_active() == A
+
+
+@pytest.mark.parametrize("is_in_environment", [False, True])
+@pytest.mark.parametrize(
+    ("version", "state", "other_nodes", "is_refused"),
+    [
+        ("0.8.0", NodeState.SERVING, [2, 3], True),
+        ("0.4.0+g1234567", NodeState.SERVING, [2], True),
+        ("0.8.0", NodeState.SERVING, [], False),
+        ("0.8.0", NodeState.STOPPED, [2, 3], False),
+        ("0.8.0", NodeState.FAILED, [2, 3], False),
+        ("0.9.0", NodeState.SERVING, [2, 3], False),
+        ("0.10.0.dev0", NodeState.SERVING, [2, 3], False),
+        ("unknown", NodeState.SERVING, [2, 3], False),
+    ],
+)
+def test_a_node_before_the_previous_release_is_not_upgraded_beside_others(
+    tmp_path, monkeypatch, is_in_environment, version, state, other_nodes, is_refused
+):
+    first = VENV if is_in_environment else f"{version}-a"
+    machine = Machine(tmp_path, monkeypatch, first)
+    if is_in_environment:
+        write(machine.releases.command, f"#!/bin/sh\necho 'barnabas {version} (Apache Kafka 4.4.0; Python 3.11.2)'")
+        machine.releases.command.chmod(0o755)
+    machine.state, machine.other_nodes = state, other_nodes
+    before = read_layout(machine)
+    if is_refused:
+        with pytest.raises(SetupError, match=r"Upgrade every node to 0\.9\.0 first"):
+            machine.install()
+        assert read_layout(machine) == before
+    else:
+        machine.install()
+        assert machine.releases.read_active() == B
 
 
 def test_the_watcher_reports_a_node_that_does_not_come_back(machine):
