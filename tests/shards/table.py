@@ -8,7 +8,7 @@ from pathlib import PurePosixPath
 
 LONG_SHARDS = {
     "client-events": ["tests/faults/client_events/test_events.py"],
-    "previous-release": ["tests/faults/client_events/comparison"],
+    "previous-release": ["tests/faults/client_events/comparison", "tests/features/upgrades/test_previous_release.py"],
     "aged-logs": ["tests/faults/client_events/aged", "tests/faults/costs"],
     "incidents": ["tests/faults/incidents", "tests/faults/client_events/test_impaired_nodes.py"],
     "simulation": ["tests/faults/simulation", "tests/faults/elections", "tests/faults/fuzz"],

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tests.support.launcher import BARNABAS, ServerProcess
+from tests.support.launcher import BARNABAS, ROOT, ServerProcess
 
 SECRET = "s3cr3t-t0ken"
 
@@ -77,8 +77,9 @@ class Watcher(ServerProcess):
 
 
 @contextmanager
-def running_watcher(directory: Path, *options: object, **variables: str) -> Iterator[Watcher]:
+def running_watcher(directory: Path, *options: object, checkout: Path = ROOT, **variables: str) -> Iterator[Watcher]:
     watcher = Watcher(directory, *options)
+    watcher.checkout = checkout
     try:
         yield watcher.start({"no_proxy": "*", **variables})
         watcher.check_running()

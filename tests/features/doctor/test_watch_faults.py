@@ -17,7 +17,7 @@ from client.settings import Settings
 from tests.support.certificate_files import CertificateFolder
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
 from tests.support.kafka_commands import Commands
-from tests.support.launcher import BARNABAS
+from tests.support.launcher import BARNABAS, ROOT
 from tests.support.metrics_page import scrape
 from tests.support.needs import needs_tool
 from tests.support.node import BarnabasNode, running_node
@@ -34,12 +34,12 @@ REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
 
 
 @contextmanager
-def watching(directory, bootstrap, hold="2s", ignored=HOST_DISK):
+def watching(directory, bootstrap, hold="2s", ignored=HOST_DISK, checkout=ROOT):
     wait_until(lambda: Commands(bootstrap).run(f"doctor --ignore={ignored}").code == 0, "a healthy cluster")
     options = ("-b", bootstrap, "--interval=300ms", "--hold", hold, "--ignore", ignored)
     with (
         running_receiver() as receiver,
-        running_watcher(directory, *options, "--webhook", receiver.url, "--ping", receiver.url),
+        running_watcher(directory, *options, "--webhook", receiver.url, "--ping", receiver.url, checkout=checkout),
     ):
         wait_until(lambda: receiver.messages and receiver.pings)
         yield receiver

@@ -68,7 +68,9 @@ def test_classic_groups_move_here_and_back(tmp_path, name):
         ours = start_group(node, "ours")
         assert node.stop() == 0
         node.start()
-        assert join(node, "theirs", ["sticky"])["error_code"] == INCONSISTENT_GROUP_PROTOCOL
+        # Apache Kafka stores only the current assignor.
+        expected = INCONSISTENT_GROUP_PROTOCOL if name == "kafka" else MEMBER_ID_REQUIRED
+        assert join(node, "theirs", ["sticky"])["error_code"] == expected
         assert join(node, "ours", ["sticky"])["error_code"] == MEMBER_ID_REQUIRED
         assert is_stable(node, theirs) and is_stable(node, ours)
         assert node.stop() == 0
