@@ -143,11 +143,10 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
         yield f"{name}: Restores get the tiered records, as consumers will. The kept local ones are {place}."
 
 
-def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
+def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool) -> Iterator[str]:
     """Yields warnings about other places that may still have the records that `keep-replica` discards.
 
-    Consumers, tiered storage and the backup can have copies. `stores_choices` is True if the brokers will correct the
-    backup, by uploading the log that the user has chosen to keep. Brokers of release 0.6 cannot do that.
+    Consumers, tiered storage and the backup can have copies.
     """
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:
@@ -155,7 +154,5 @@ def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, sto
             f"{topic}: Segments in tiered storage stay as they are. If the other side has uploaded one, consumers get "
             "its records once the local segment is deleted."
         )
-    if has_backup and stores_choices:
+    if has_backup:
         yield "The backup uploads the kept logs again, and is incomplete until then. Its older points stay as they are."
-    elif has_backup:
-        yield "The backup may have the other records, also in its future points. Give it a new, empty URL afterwards."

@@ -154,14 +154,14 @@ def _describe_uncovered(
     if lacking and running:
         yield (
             f"{_name(running)} {_MAY_SKIP}: broker {some_of(lacking)} does not commit their start, which needs "
-            f"Barnabas 0.8 with {COMMIT_KEY}=true"
+            f"Barnabas with {COMMIT_KEY}=true"
         )
     elif uncommitted := [each for each in running if topic not in each.committed]:
         yield f"{_name(uncommitted)} (no committed offsets in this topic) {_MAY_SKIP}"
     if brokers_error is not None and (covered := [each for each in running if topic in each.committed]):
         yield (
             f"{_name(covered)} will read the new partitions from their beginning if the brokers have the defaults of "
-            f"Barnabas 0.8, which was not checked ({brokers_error}). To confirm it, look for committed offsets in "
+            f"Barnabas, which was not checked ({brokers_error}). To confirm it, look for committed offsets in "
             f"those partitions: {command('group', 'describe', names=[covered[0].id])}"
         )
     if unsubscribed := [each for each in others if each.has_members]:

@@ -1,7 +1,7 @@
 """Finds each broker's host on the inter-broker listener, for `common/machines.py`.
 
 A Metadata response has only the addresses of the listener that the client uses. A Barnabas broker reports the
-inter-broker hosts of all brokers. With Apache Kafka and older Barnabas releases, each running broker's settings are
+inter-broker hosts of all brokers. With Apache Kafka, each running broker's settings are
 read instead.
 """
 

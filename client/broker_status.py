@@ -47,7 +47,7 @@ def read_status(response: DescribeConfigsResponse, broker: int, key: str, kind: 
 def describe_apply_status(client: Client, broker: int) -> ApplyStatus | None:
     """Returns whether and how a broker has applied its cluster file, which declares resources such as topics.
 
-    Returns None if the broker has no cluster file, or runs Apache Kafka or an older Barnabas release.
+    Returns None if the broker has no cluster file, or runs Apache Kafka.
     """
     try:
         return next(iter(client.retry(lambda: ask_status(client, broker, APPLY_STATUS_KEY, ApplyStatus))), None)

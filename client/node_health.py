@@ -29,7 +29,7 @@ class UnreachableListener(NamedTuple):
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
     """Returns a broker's health status, or None if the broker reports no such status or denies the request.
 
-    Apache Kafka and older Barnabas releases have no health status. These brokers sometimes deny the request even if the
+    Apache Kafka has no health status. Its brokers sometimes deny the request even if the
     user is allowed to describe the cluster. So a denial is not treated as an error.
     """
     try:

@@ -30,8 +30,8 @@ class ReportedDifferences(NamedTuple):
     responding: list[int]
     silent: list[int]
     """The brokers that are down or unreachable. They may know of further differences between replicas."""
-    older: list[int]
-    """The brokers that respond but do not compare replicas, for example because they run an older release."""
+    apache_kafka: list[int]
+    """The responding brokers that run Apache Kafka, which does not compare replicas."""
 
 
 def describe_differences(client: Client) -> ReportedDifferences:
@@ -47,7 +47,7 @@ def describe_differences(client: Client) -> ReportedDifferences:
     for broker_id, statuses in client.map_by_key(ask, is_fenced).items():
         (found.silent if statuses is None else found.responding).append(broker_id)
         if statuses == []:
-            found.older.append(broker_id)
+            found.apache_kafka.append(broker_id)
         found.rows.extend(row for status in statuses or () for row in status)
     return found
 
@@ -99,6 +99,6 @@ def call_recopy(client: Client, broker: int, call: RecopyLog) -> RecopyReply:
     try:
         return msgspec.msgpack.decode(client.retry(attempt).reply, type=RecopyReply)
     except UnsupportedApiError:
-        raise ClientError(f"broker {broker} is Apache Kafka or an older release: upgrade it first") from None
+        raise ClientError(f"broker {broker} runs Apache Kafka: replace that with Barnabas first") from None
     except msgspec.DecodeError as error:
         raise ClientError(f"broker {broker} sends an invalid reply: {error}") from None

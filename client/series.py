@@ -19,8 +19,7 @@ def with_series_access(settings: Settings) -> Settings:
 
 
 def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply | None:
-    """Reads time series from a broker, without retries. Returns None if the broker runs Apache Kafka, or Barnabas 0.6
-    or older.
+    """Reads time series from a broker, without retries. Returns None if the broker runs Apache Kafka, or records none.
 
     The client needs the settings returned by `with_series_access`. Raises ClientError.
     """

@@ -117,7 +117,7 @@ It is far above Kafka's API keys, to avoid collisions.
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 """The client id that a client uses to call Barnabas's private API.
 
-A broker lists that API in its ApiVersions response to every client with this id. Barnabas 0.5 and Apache Kafka do not
+A broker lists that API in its ApiVersions response to every client with this id. Apache Kafka does not
 recognize this id.
 """
 SERIES_CLIENT_ID: Final = "barnabas-series"
@@ -125,9 +125,6 @@ SERIES_CLIENT_ID: Final = "barnabas-series"
 
 Time series are read through Barnabas's private API. The client first sends an ApiVersions request with this client id.
 The response lists the private API only if the broker records time series.
-
-A separate client id is needed because of release 0.6. Its brokers list the private API for PRIVATE_CLIENT_ID, but do
-not know the time series call. Those brokers would report such a call as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which Barnabas nodes identify themselves in ApiVersions.

@@ -11,9 +11,7 @@ the marked topics, and the rates of the brokers in those lists.
 A user may have set a broker's rates before the reassignment, and those rates must stay. In that case, commands such as
 `rebalance` use a different mark: a `KEEPS_RATES` entry for that broker. The controller then keeps the broker's rates.
 
-A topic with a `KEEPS_RATES` entry does not get `MARK`. The reason is that controllers of older releases know only
-`MARK`, and would remove the user's rates. Such a controller ignores a topic without `MARK`, so the command has to
-remove the throttle itself.
+A topic with a `KEEPS_RATES` entry does not get `MARK`.
 """
 
 from __future__ import annotations

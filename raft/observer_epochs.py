@@ -10,7 +10,7 @@ allows. The next leader accepts the observer's fetches, and the two logs are com
 Stepping down is also harmless if no disk was restored. An observer learns its epochs from voters. So if the observer is
 ahead of the leader, some voter is ahead too, and the leader is already out of date.
 
-Observers that run Apache Kafka or an earlier Barnabas release do not send the field, and so keep waiting. Waiting is
+Observers that run Apache Kafka do not send the field, and so keep waiting. Waiting is
 safer for those observers, because they lack the check in `committed_records.py`. If they rejoined, they would truncate
 their logs to match the restored leader's log.
 """

@@ -5,7 +5,7 @@ Everything here works on `Files` and `ObjectStore`, and the caller supplies the 
 can run it.
 
 A restored node never talks to nodes from the original cluster, or to nodes from another restore. If they meet, both
-sides refuse to talk, and log the reason. Apache Kafka and Barnabas 0.1 make no such check.
+sides refuse to talk, and log the reason. Apache Kafka makes no such check.
 
 A controller that starts with a backup URL but without data may have lost its disk. It must not create an empty cluster
 in place of the old one. So if the URL holds a backup, or cannot be read, the controller waits to join a running cluster

@@ -92,7 +92,7 @@ class AccessChecker:
         user, _, password = properties.get("basic.auth.user.info", "").strip().partition(":")
         self._password = password if user == ADMIN_USER and password else None
 
-    def collect(self, snapshot: Snapshot, accesses: Mapping[int, ClientAccess | None], own: Outgoing) -> None:
+    def collect(self, snapshot: Snapshot, accesses: Mapping[int, ClientAccess], own: Outgoing) -> None:
         """Checks each broker's client listener and schema registry, and stores the results in the snapshot.
 
         `accesses` has the results of `ask_access`, by broker. `own` has the caller's security settings, which provide
@@ -113,11 +113,8 @@ class AccessChecker:
         except CredentialsError as error:
             raise ClientError(str(error)) from None
 
-    def _check_node(self, broker: Broker, access: ClientAccess | None, own: Outgoing, has_schemas: bool) -> None:
+    def _check_node(self, broker: Broker, access: ClientAccess, own: Outgoing, has_schemas: bool) -> None:
         history = self._histories.setdefault(broker.id, NodeHistory())
-        if access is None:
-            broker.client_listener = _skip(Address(broker.host, broker.port), "its release is older than 0.5")
-            return
         if access.listener is not None and (access.listener.host, access.listener.port) != (broker.host, broker.port):
             broker.client_listener = self._check_listener(broker, access.listener, history)
         if access.registry is None:
@@ -191,9 +188,11 @@ class AccessChecker:
         return self._is_on_node and is_local_host(broker.host)
 
 
-def ask_access(client: Client, broker: Broker) -> ClientAccess | None:
-    """Asks a broker how applications reach it. Returns None for a broker older than release 0.5."""
-    return next(iter(ask_status(client, broker.id, CLIENT_ACCESS.key, CLIENT_ACCESS.type)), None)
+def ask_access(client: Client, broker: Broker) -> ClientAccess:
+    """Asks a broker how applications reach it. Raises ClientError."""
+    for access in ask_status(client, broker.id, CLIENT_ACCESS.key, CLIENT_ACCESS.type):
+        return access
+    raise ClientError(f"broker {broker.id} does not report its client listener")
 
 
 def _can_serve_schemas(snapshot: Snapshot) -> bool:

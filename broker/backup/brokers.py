@@ -49,8 +49,7 @@ class Brokers:
             return msgspec.msgpack.decode(response.reply, type=Reply)
         except UnsupportedVersionError:
             raise UnsupportedError(
-                f"broker {broker_id} takes no part in backups: it is Apache Kafka or an older Barnabas, "
-                "or has no barnabas.backup.url"
+                f"broker {broker_id} takes no part in backups: it is Apache Kafka, or has no barnabas.backup.url"
             ) from None
         except (OSError, msgspec.DecodeError) as error:
             raise BackupError(f"broker {broker_id} does not respond: {str(error) or type(error).__name__}") from None

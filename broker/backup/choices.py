@@ -15,8 +15,7 @@ A rejected replica may become leader again before its log has been replaced. In 
 a higher epoch.
 
 A broker reports the backup as "ok" only after the backup coordinator has confirmed every choice that the broker knows.
-A confirmation means that the backup has applied the choice. A backup coordinator from a release that ignores choices
-confirms none. This module does no I/O.
+A confirmation means that the backup has applied the choice. This module does no I/O.
 """
 
 from __future__ import annotations

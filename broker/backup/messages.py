@@ -34,9 +34,7 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     committed_bytes: int = -1
     """The size of a compacted log's batches between its first local offset and `end_offset`; -1 if unknown."""
     local_start_offset: int = -1
-    """The first offset that a tiered log still has on the local disk. It is -1 if the log is not tiered, or if the
-    reporting broker runs an earlier release.
-    """
+    """The first offset that a tiered log still has on the local disk. It is -1 if the log is not tiered."""
 
     @property
     def is_compacted(self) -> bool:
@@ -204,11 +202,11 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     """This broker's values for settings such as retention, which should be equal on all nodes. The backup stores the
     values in order to configure restored nodes.
 
-    This field is set only in the reply to `Poll`. Brokers of earlier releases never set it.
+    This field is set only in the reply to `Poll`.
     """
     has_only_changes: bool = False
     """Whether `positions` and `removed` hold only the changes since the earlier report that `Resume.known_digest`
-    identifies. Brokers of earlier releases always send all positions.
+    identifies.
     """
     removed: list[PartitionKey] = []
     choices: Choices = ()

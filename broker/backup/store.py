@@ -32,9 +32,6 @@ class BackupStore(NamedTuple):
     def description(self) -> str:
         """The store's URL, followed by the id of its encryption secret if there is one. Brokers compare this text to
         check that they use the same backup.
-
-        Older releases expect only the URL. So for an encrypted backup they see a mismatch, and refuse to take part in
-        the backup.
         """
         return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 

@@ -5,7 +5,7 @@ because a new firewall rule often leaves existing connections open. No login is 
 connection, so the probe succeeds even if the peer's process is too busy to respond.
 
 A probe should not show up in the peer's metrics or log, or count against its connection limits. So only brokers that
-filter out probes are probed (`broker/network/server/probe_filter.py`). Apache Kafka and older Barnabas releases have no
+filter out probes are probed (`broker/network/server/probe_filter.py`). Apache Kafka has no
 such filter.
 """
 

@@ -106,7 +106,7 @@ class ImpairedBrokers:
     def on_heartbeat(
         self, cluster: ClusterImage, sender: BrokerIncarnation, report: HealthReport | None, metadata_offset: int
     ) -> None:
-        if report is None:  # It is another program or an older release, or the setting is off.
+        if report is None:  # It is another program, or the setting is off.
             self.clear()
             return
         last, summary = self._received.get(sender.id), summarize(report, self._fault_after_ms)

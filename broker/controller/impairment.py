@@ -2,7 +2,7 @@
 
 A broker is declared impaired only if two conditions hold:
 
-- Every active broker sends health reports. Apache Kafka brokers and older releases send none, so a cluster with such a
+- Every active broker sends health reports. Apache Kafka brokers send none, so a cluster with such a
   broker never has an impaired one.
 - All faults in the reports point to the same machine.
 
@@ -57,7 +57,7 @@ class Evidence:
         self._machines = machines
         self._after_ms = after_ms
         self._reports = {node: report for node, report in reports.items() if node in machines}
-        # A connection within a machine passes no firewall. Older releases probe those too.
+        # A connection within a machine passes no firewall.
         remote = {
             node: HealthReport(
                 listeners=tuple(each for each in report.listeners if machines.get(each.node) != machines[node])

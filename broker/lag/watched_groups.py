@@ -107,7 +107,7 @@ class WatchedGroupStore:
     async def _send(self, broker: int, epoch: int, shards: WatchedShards) -> None:
         from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse  # Not for a single node.
 
-        request = ListGroupsRequest(states_filter=["Dead"])  # Kafka and older releases respond with an empty list.
+        request = ListGroupsRequest(states_filter=["Dead"])  # Kafka responds with an empty list.
         encode_tag(request, Tag.WATCHED_GROUPS, shards)
         try:
             response = await self._connections.to(broker).send(request, timeout_s=TIMEOUT_S)

@@ -140,7 +140,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def has_log_recovery(self) -> bool:
         """Whether the broker reports its log end offsets after a crash, so that the controller can elect the longest
-        log. False for Apache Kafka and older Barnabas releases."""
+        log. False for Apache Kafka."""
         return LOG_RECOVERY_FEATURE in self.supported_features
 
     def has_online_directory(self, directory: Uuid) -> bool:

@@ -68,7 +68,7 @@ class ClusterSource(QuorumSource, Protocol):
     async def health(self, brokers: Set[int]) -> Mapping[int, HealthReport]:
         """Returns the health reports of `brokers`, by broker id. Brokers that do not respond are left out.
 
-        The report is empty for Apache Kafka and for older Barnabas releases.
+        The report is empty for Apache Kafka.
         """
         ...
 

@@ -15,16 +15,13 @@ import secrets
 from msgspec.structs import replace
 
 from broker.tiering.store_settings import store_settings
-from client.errors import ClientError
 from commands.setup import backup_store
 from commands.setup.cluster_key import ClusterKey, count_revision
 from commands.setup.given_secret import GivenSecret
 from commands.setup.installation import Installation
-from commands.setup.members import read_membership
 from commands.setup.node_settings import load_config
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import SetupError
-from commands.setup.rules.keys import check_all_can_encrypt
 from config.backup_secret import SECRET_BYTES
 
 
@@ -65,31 +62,12 @@ def apply_option(
 
 
 def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
-    """Checks that the cluster can switch from the backup secret in `old_key` to the secret in `setup.key`.
-
-    There are two kinds of switch:
-
-    - An existing secret is replaced. The user must confirm that, so this function adds a question to `setup.plan`.
-    - `old_key` has no secret, so encryption is being turned on. Raises SetupError unless the cluster is running and all
-      its nodes support encryption.
-    """
-    if setup.key.backup_secret == old_key.backup_secret:
-        return
-    if old_key.backup_secret is not None:
+    """Adds a question to `setup.plan`, if the secret in `setup.key` replaces a backup secret in `old_key`."""
+    if old_key.backup_secret not in (None, setup.key.backup_secret):
         setup.plan.ask(
             f"The backup gets a new secret, and only a saved copy of the present key can still read the one at "
             f"{old_key.backup_url}. (Without --encrypt-backup, the secret stays.) Replace the secret?"
         )
-        return
-    try:
-        with setup.connect() as client:
-            members = read_membership(client).members
-    except ClientError as error:
-        raise SetupError(
-            f"the cluster must run, to show that all its nodes can encrypt the backup: {error}\n"
-            f"Start it with `{setup.installation.format_command('service', 'start')}`."
-        ) from None
-    check_all_can_encrypt({node: each.settings for node, each in members.items()})
 
 
 def describe_encryption(installation: Installation, key: ClusterKey) -> list[str]:

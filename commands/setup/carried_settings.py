@@ -48,7 +48,7 @@ from storage.remote.opening import open_store
 def ask_for_settings(client: Client, broker: int) -> ClusterSettings:
     if status := read_broker_settings(client, broker, [SETTINGS_STATUS_KEY]).get(SETTINGS_STATUS_KEY):
         return msgspec.json.decode(status, type=dict[str, str | None])
-    # Apache Kafka and older releases lack that key. They withhold the values of plug-ins too.
+    # Apache Kafka lacks that key. It withholds the values of plug-ins too.
     resource = Resource(BROKER, str(broker))
     entries = describe_configs(client, [resource], synonyms=True)[resource]
     synonyms = [each for entry in entries for each in entry.synonyms]

@@ -58,7 +58,7 @@ def _find_closed_ports(client: Client, node: int) -> list[UnreachableListener]:
         reports = _ask_reports(client, listed.keys() - {node})
         results = [each for report in reports.values() for each in report.listeners if each.node == node]
         if not results:
-            # Apache Kafka and older releases neither probe nor are probed.
+            # Apache Kafka neither probes nor is probed.
             is_probed = bool(reports) and ask_health(client, node) is not None
             return f"no other node has tried to reach node {node} yet" if is_probed else None
         if any(each.is_unreachable(0) and not each.is_unreachable(SUSPECT_AFTER_MS) for each in results):

@@ -34,9 +34,7 @@ class LagQuery(msgspec.Struct, frozen=True):
     group: str | None = None
     """The group to report, with details for each partition. None requests only a summary of each group."""
     reads_all_kinds: bool = False
-    """Whether the client tolerates unknown `BacklogKind` values. If False, the broker sends only the values that
-    existed in release 0.5 (see `later_kinds.py`).
-    """
+    """Must be True, or a node of 0.9.0 hides some kinds of backlogs. Later nodes ignore it."""
 
 
 class Age(msgspec.Struct, frozen=True, gc=False):

@@ -96,7 +96,7 @@ def find_member_cause(key: RefusalKey) -> str | None:
     """Returns the `MemberCause` for which a group rejected a member, or None if `key` describes another kind of
     rejected request.
     """
-    if key.error is ErrorCode.INVALID_SESSION_TIMEOUT:  # Earlier releases report it, with the kind INVALID.
+    if key.error is ErrorCode.INVALID_SESSION_TIMEOUT:  # Nodes report it with the kind INVALID.
         return MemberCause.SESSION_TIMEOUT
     return key.cause if key.kind is RefusalKind.MEMBER else None
 

@@ -23,7 +23,6 @@ from protocol.extensions.dead_letter_rules import DEAD_LETTER_RULES_KEY
 from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, ForecastStatus
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.hosts_status import HOSTS_KEY
-from protocol.extensions.later_kinds import downgrade_refusals
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.migration_call import COPIES_STATUS_KEY
 from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
@@ -105,9 +104,6 @@ class Status(Generic[T]):
     overflow: Overflow
     selection: Selection = Selection.NAMED
     details: Details[T] | None = None
-    downgrade: Callable[[T], T] | None = None
-    """A function that adapts the status for a client of release 0.5, which cannot decode newer enum values (see
-    `later_kinds.py`)."""
     is_for_doctor: bool = True
 
     @property
@@ -213,7 +209,6 @@ REFUSALS: Final = Status(
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.DROP_LAST_ROWS,
     details=Details("anything but `null`", Access.ALTER, None),
-    downgrade=downgrade_refusals,
 )
 CONTROLLERS: Final = Status(
     CONTROLLERS_KEY,
@@ -316,7 +311,7 @@ START_SCRUB: Final = Status(
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
 """The DescribeConfigs keys that make the broker run an operation (a remote call), rather than just return a status.
 
-The handler has separate code for each key. These keys remain for compatibility with earlier releases; a new remote call
+The handler has separate code for each key. These keys remain for compatibility with release 0.9.0; a new remote call
 belongs in the private API (`backup_api.py`).
 """
 

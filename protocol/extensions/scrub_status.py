@@ -46,8 +46,7 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     - The holes (ranges of lost offsets) in the logs.
     - The partitions whose replicas differ (`differences`).
 
-    The two are added because the scrub command of release 0.5 reads only this field. That command would otherwise
-    report a broker with differing replicas as healthy.
+    The two are added because the tools of 0.9.0 subtract the differences again, as `log_holes` does.
     """
     unchecked: int = 0
     """The number of replicas that the scrub pass could not read."""
@@ -55,11 +54,8 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The number of partitions in which this broker has found replicas with different records (the safeguard
     `replicas-differ`).
     """
-    compared_bytes: int | None = None
-    """How many bytes of this broker's logs the scrub has compared with all other replicas and found equal.
-
-    None if the broker runs an older release, which does not compare replicas.
-    """
+    compared_bytes: int = 0
+    """How many bytes of this broker's logs the scrub has compared with all other replicas and found equal."""
     uncompared_bytes: int = 0
     uncompared_reasons: tuple[str, ...] = ()
 

@@ -112,10 +112,7 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     `lacks_topics` says the same for topics.
     """
     fenced_brokers: tuple[int, ...] = ()
-    """The ids of the brokers that were seen to be fenced at least once during the point's interval.
-
-    Barnabas 0.7.0 does not report these ids.
-    """
+    """The ids of the brokers that were seen to be fenced at least once during the point's interval."""
 
 
 class SeriesReply(msgspec.Struct, kw_only=True):

@@ -12,9 +12,8 @@ from client.configs import BROKER, Resource, describe_configs
 from client.errors import RefusedError, UnsupportedApiError
 from client.tolerant_reader import read_report
 from common.quantities import duration_text, pluralize
-from protocol.extensions.later_kinds import ALL_KINDS_KEY
 from protocol.extensions.member_refusals import explain_member_refusal, find_member_cause
-from protocol.extensions.refusals import NAME_CHARACTERS_MAX, REFUSALS_KEY, Refusal
+from protocol.extensions.refusals import ALL_KINDS_KEY, NAME_CHARACTERS_MAX, REFUSALS_KEY, Refusal
 
 NAMED_MAX: Final = 5
 

@@ -22,7 +22,6 @@ from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.extensions.group_backlog import WatchedShards
 from protocol.extensions.group_lag import LagQuery
-from protocol.extensions.later_kinds import downgrade_backlogs
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
@@ -42,7 +41,7 @@ def handle(request: ListGroupsRequest, context: RequestContext) -> HandlerResult
     if unowned_query is not None:
         return _report_unowned(unowned_query, context)
     if backlog_query is not None:
-        return _report_backlogs(request, backlog_query, context)
+        return _report_backlogs(request, context)
     return _list(request, context) if query is None else _report_lag(request, query, context)
 
 
@@ -58,7 +57,7 @@ def _report_unowned(query: LagQuery, context: RequestContext) -> ListGroupsRespo
     return response
 
 
-async def _report_backlogs(request: ListGroupsRequest, query: LagQuery, context: RequestContext) -> ListGroupsResponse:
+async def _report_backlogs(request: ListGroupsRequest, context: RequestContext) -> ListGroupsResponse:
     may_describe = partial(context.authorize, Operation.DESCRIBE, log=False)
     response = await resolve(_list(request, context))
     backlogs = [
@@ -67,7 +66,7 @@ async def _report_backlogs(request: ListGroupsRequest, query: LagQuery, context:
         if may_describe(ResourceType.GROUP, each.group)
         and (not each.topic or may_describe(ResourceType.TOPIC, each.topic))
     ]
-    encode_tag(response, Tag.GROUP_BACKLOGS, backlogs if query.reads_all_kinds else downgrade_backlogs(backlogs))
+    encode_tag(response, Tag.GROUP_BACKLOGS, backlogs)
     return response
 
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from functools import partial
 from itertools import accumulate, takewhile
 from typing import Any, Final
 
@@ -17,7 +16,6 @@ from config.dynamic import ConfigSource
 from protocol.acls import Operation, ResourceType
 from protocol.codec_runtime import STRING_BYTES_MAX
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.later_kinds import ALL_KINDS_KEY
 from protocol.extensions.node_status import (
     REMOTE_CALLS,
     START_SCRUB,
@@ -58,11 +56,10 @@ def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[C
     The caller must first check the sender's permissions on the cluster. Normally the sender needs the DescribeConfigs
     permission. A request for a single status may need less: `Status.access` says which permission is enough.
     """
-    describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}
     for status in STATUSES:
         if status.selection is Selection.LISTED and (not keys or any(map(status.matches, keys))):
-            entries |= {each.name: each for each in describe(status) if not keys or each.name in keys}
+            entries |= {each.name: each for each in describe_status(status, context) if not keys or each.name in keys}
     by_name = (Selection.NAMED, Selection.ALONE) if find_only_status(keys) else (Selection.NAMED,)
     for key in dict.fromkeys(keys or ()):
         rate = re.fullmatch(re.escape(START_SCRUB.key) + "([0-9]{1,18})", key)
@@ -71,11 +68,11 @@ def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[C
             context.node.scrubber.start(int(rate[1]))
             entries[key] = build_entry(START_SCRUB, key, context.node.scrubber.status())
         elif key in _BY_KEY and _BY_KEY[key].selection in by_name:
-            entries |= {each.name: each for each in describe(_BY_KEY[key])}
+            entries |= {each.name: each for each in describe_status(_BY_KEY[key], context)}
     return list(entries.values())
 
 
-def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds: bool = False) -> list[Config]:
+def describe_status(status: Status[Any], context: AnyContext) -> list[Config]:
     """Returns the DescribeConfigs entries that report one kind of node status.
 
     The list is empty if this node does not provide the status, or has nothing to report. Raises ApiError, for example
@@ -94,8 +91,6 @@ def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds
         value = details.remove(value)
     if value is None:
         return []
-    if status.downgrade is not None and not reads_all_kinds:
-        value = status.downgrade(value)
     values = value if status.is_prefix else {status.key: value}
     return [build_entry(status, key, each) for key, each in values.items()]
 

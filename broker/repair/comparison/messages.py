@@ -57,7 +57,7 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
 class Omission(StrEnum):
     """The reasons why some offsets could not be compared. Each value is shown to users, as "broker N: VALUE"."""
 
-    UNSUPPORTED = "it is Apache Kafka or an older release"
+    UNSUPPORTED = "it is Apache Kafka"
     UNREACHABLE = "it does not respond"
     REFUSED = "it refuses the request"
     NOT_IN_SYNC = "a replica is not in sync"

@@ -83,8 +83,8 @@ def select_reports(client: Client, reported: ReportedDifferences, names: Sequenc
     """
     if reported.silent:
         warn(f"further differences may be known only to {describe_brokers(reported.silent)}, without a response")
-    if reported.older:
-        warn(f"replicas are not compared on {describe_brokers(reported.older)} (Apache Kafka or an older release)")
+    if reported.apache_kafka:
+        warn(f"replicas are not compared on {describe_brokers(reported.apache_kafka)} (Apache Kafka)")
     reports = group_reports(reported.rows)
     return {each: reports[each] for each in partitions_in(client, names) if each in reports} if names else reports
 

@@ -143,10 +143,10 @@ class _Planner:
         if name in self._moving:
             raise CannotKeepError("it is being reassigned: wait for that to finish, or cancel it")
         plan = plan_keep(reports, partition, self._chosen, self._reported.responding)
-        if older := [each for each in (plan.source, *plan.copied) if each in self._reported.older]:
-            raise CannotKeepError(f"upgrade {describe_brokers(older)} first (Apache Kafka or an older release)")
+        if foreign := [each for each in (plan.source, *plan.copied) if each in self._reported.apache_kafka]:
+            raise CannotKeepError(f"replace Apache Kafka with Barnabas on {describe_brokers(foreign)} first")
         call = build_call(topic_id, partition, plan.offset)
-        brokers = [each for each in self._reported.responding if each not in self._reported.older]
+        brokers = [each for each in self._reported.responding if each not in self._reported.apache_kafka]
         replies = {each: call_recopy(self._client, each, call) for each in brokers}
         source = replies[plan.source]
         needed = Counter[tuple[int, str]]()
@@ -163,24 +163,23 @@ class _Planner:
                 else:
                     needed[place] = size
         self._needed += needed
-        stores_choices = {broker: reply.stores_choices for broker, reply in replies.items()}
-        return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
+        return PartitionWork(name, topic_id, partition, plan, source, brokers, self._discards, discarded)
 
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
         """Whether `broker` must delete its old log of the partition to make room for a copy of the chosen replica.
 
         `size` is the space needed in bytes. It covers this copy, plus the copies already planned in the same log
-        directory. The old log may be deleted only with --discard, and only if the broker's release supports that
-        option. Raises CannotKeepError if there is no room and the old log cannot be deleted.
+        directory. The old log may be deleted only with --discard. Raises CannotKeepError if there is no room and the
+        old log cannot be deleted.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
-        if self._discards and reply.stores_choices:
+        if self._discards:
             return True
         raise CannotKeepError(
             f"broker {broker} needs {size_text(size)} in {reply.log_dir} for copies beside its old logs, and has "
             f"{size_text(max(reply.usable_bytes, 0))} above its reserve. Free some space, or "
-            f"{'' if reply.stores_choices else 'upgrade it and '}let --discard delete its old log"
+            "let --discard delete its old log"
         )
 
 
@@ -198,10 +197,7 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
         line
         for each in works
         for line in describe_other_holders(
-            each.name.topic,
-            is_tiered=each.source.is_tiered,
-            has_backup=each.source.has_backup,
-            stores_choices=all(each.stores_choices.values()),
+            each.name.topic, is_tiered=each.source.is_tiered, has_backup=each.source.has_backup
         )
     )
     return list(dict.fromkeys(lines))

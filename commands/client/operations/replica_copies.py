@@ -55,8 +55,8 @@ class PartitionWork(NamedTuple):
     before: Partition
     plan: KeepPlan
     source: RecopyReply
-    stores_choices: dict[int, bool]
-    """For each running broker, by id: whether it is able to store which replica the user chose to keep."""
+    brokers: list[int]
+    """The running Barnabas brokers, which all store which replica the user chose to keep."""
     may_discard: bool
     discarded: list[int]
     """The brokers that must delete their old log before copying, because they have no room for both logs."""
@@ -105,7 +105,7 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
     is_reordered = work.plan.order != work.before.replicas
     if is_reordered:
         _reorder(client, work.name, work.plan.order)
-    if work.source.is_tiered and work.source.stores_choices:
+    if work.source.is_tiered:
         work = work._replace(source=_copy(client, work, work.plan.source))
         for line in describe_tiered_records(work.name, work.plan.source, work.source):
             print(escape(line), file=sys.stderr)
@@ -151,7 +151,7 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
         "cluster",
         "reassign",
         "--brokers",
-        ",".join(map(str, work.stores_choices)),
+        ",".join(map(str, work.brokers)),
         "-r",
         str(len(replicas)),
         names=(name.topic,),
@@ -220,7 +220,7 @@ def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
     Returns a RecopyLog request for the partition, with the new leader and leader epoch filled in.
     """
     call = build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
-    for broker in work.stores_choices:
+    for broker in work.brokers:
         call_recopy(client, broker, replace(call, is_chosen=True))
     return call
 

@@ -54,13 +54,7 @@ class _Pass:
         except ClientError as error:
             self.problem = str(error)
         except ValueError:
-            self.problem = "it is Apache Kafka or an older release, and has no scrubber"
-
-    @property
-    def reasons(self) -> list[str]:
-        """The reasons why some of the broker's logs were not compared with other replicas."""
-        is_older = self.status.compared_bytes is None and self.status.read_bytes
-        return ["it is an older release"] if is_older else list(self.status.uncompared_reasons)
+            self.problem = "it is Apache Kafka, which has no scrubber"
 
     def row(self) -> Row:
         status, problem = self.status, self.problem
@@ -70,15 +64,14 @@ class _Pass:
             problem = f"{status.unchecked} of its logs could not be checked"
         holes = status.log_holes
         result = "damaged" if holes else "differs" if status.differences else "ok" if problem is None else "unknown"
-        is_older = status.compared_bytes is None
         return {
             "broker": self._broker,
             "read_bytes": status.read_bytes,
             "repairs": max(status.repairs - self._first.repairs, 0),
             "holes": holes,
-            "compared_bytes": status.compared_bytes or 0,
-            "not_compared_bytes": status.read_bytes if is_older else status.uncompared_bytes,
-            "not_compared_reasons": self.reasons,
+            "compared_bytes": status.compared_bytes,
+            "not_compared_bytes": status.uncompared_bytes,
+            "not_compared_reasons": list(status.uncompared_reasons),
             "differences": status.differences,
             "result": result,
             "problem": problem,
@@ -107,8 +100,8 @@ def run(options: argparse.Namespace) -> int:
     if any(row["holes"] for row in rows):
         note("`barnabas doctor` lists the lost ranges, and what you can do.", output_format(options))
     for broker, each in passes.items():
-        if each.reasons:
-            note(f"Not compared on broker {broker}: {'; '.join(each.reasons)}.", output_format(options))
+        if reasons := each.status.uncompared_reasons:
+            note(f"Not compared on broker {broker}: {'; '.join(reasons)}.", output_format(options))
     if any(row["differences"] for row in rows):
         note(
             "Replicas have different records. `barnabas doctor` lists them, and what you can do.",

@@ -45,7 +45,7 @@ class ReportedBackup(NamedTuple):
     secret_id: str | None
     """The id of the node's backup secret, or an empty string if the backup is not encrypted.
 
-    None if the node does not report the id, which is the case for releases up to 0.6.0.
+    None if the node makes no backup.
     """
 
     def matches(self, key: ClusterKey) -> bool:

@@ -6,7 +6,7 @@ the restore of a backup from before the replacement.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -15,8 +15,6 @@ from commands.setup.cluster_key import CA, ClusterKey
 from commands.setup.installation import Installation
 from commands.setup.plan import SetupError
 from commands.setup.rules.host import HostState
-from common.listing import some_of
-from config.backup_secret import SECRET_KEY
 
 
 def check_same_cluster(installation: Installation, key: ClusterKey, own_id: str | None) -> None:
@@ -84,22 +82,6 @@ def check_can_create_key(state: HostState) -> None:
         raise SetupError(
             "this machine's node has no data, or its restore is incomplete: finish `barnabas join` or `barnabas init` "
             "first, or run this on another node"
-        )
-
-
-def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
-    """Raises SetupError if a node is down, or runs a release that cannot encrypt the backup.
-
-    `settings` has all the settings that each node reports, by node id. The settings of a node that is down are empty.
-    """
-    if older := [node for node, each in settings.items() if each and SECRET_KEY not in each]:
-        raise SetupError(
-            f"node {some_of(older)} runs an older release, which cannot encrypt the backup: upgrade it first"
-        )
-    if down := [node for node, each in settings.items() if not each]:
-        raise SetupError(
-            f"node {some_of(down)} is down, and may have an older release, which cannot encrypt the backup: start or "
-            "replace it first"
         )
 
 

@@ -158,7 +158,7 @@ class SeriesReader:
                 "so they are incomplete until it is back."
             )
         if without := [broker for broker, each in results.items() if each is None]:
-            notes.append(f"No history on {name_brokers(without)}: that needs Barnabas 0.7 or later.")
+            notes.append(f"No history on {name_brokers(without)}: Apache Kafka, or recording is turned off.")
         fresh_s = min(each.next_sample_in_ms for each in replies.values()) / 1000 + SAMPLING_S
         if failures or absent or any(each.is_loading for each in replies.values()):
             fresh_s = min(fresh_s, RETRY_S)

@@ -336,7 +336,7 @@ async def test_brokers_without_the_call_are_not_compared(cluster):
         await cluster.scrub()
     found = status(cluster, 1)
     assert (found.compared_bytes, found.uncompared_bytes, found.holes) == (0, cluster.log(1).size_bytes, 0)
-    assert "broker 2: it is Apache Kafka or an older release" in found.uncompared_reasons
+    assert "broker 2: it is Apache Kafka" in found.uncompared_reasons
 
 
 @on_cluster(1)

@@ -102,7 +102,7 @@ def test_apache_kafka_gives_the_batches_and_starts_on_the_repaired_files(tmp_pat
         assert content(first) == whole
         [row] = commands.rows("cluster scrub 1 --json")
         assert not row["compared_bytes"]
-        assert "broker 2: it is Apache Kafka or an older release" in row["not_compared_reasons"]
+        assert "broker 2: it is Apache Kafka" in row["not_compared_reasons"]
         third.start()
         first.stop()
         first.is_kafka = True

@@ -66,9 +66,6 @@ def test_encryption_is_turned_on_kept_and_renewed(nodes, tmp_path):
     plain_key = shutil.copy(first.key, tmp_path / "plain.key")
     turn_on = ("init", *first.place, "--encrypt-backup", "--backup", encrypted)
     assert "needs an empty URL" in first.refuse(*turn_on[:-2])
-    second.run("service", "stop")
-    assert "node 2 is down" in first.refuse(*turn_on)
-    second.run("service", "start")
 
     said = first.run(*turn_on).stdout
     assert "again NOW" in said and f"{plain} stays readable" in said and "tiered topics are NOT encrypted" in said

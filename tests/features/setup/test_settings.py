@@ -21,7 +21,7 @@ def check_reports(node, carried, monkeypatch):
     with open_client(f"127.0.0.1:{node.port}", str(node.folder.parent / "viewer/java.properties"), SETTINGS) as client:
         with pytest.raises(RefusedError):
             carried_settings.ask_for_settings(client, 1)
-        # Older releases do not know the status key.
+        # Apache Kafka does not know the status key.
         monkeypatch.setattr(carried_settings, "SETTINGS_STATUS_KEY", "unknown")
         hidden = dict.fromkeys(["super.users", "rsm.config.chunk.size", "delegation.token.secret.key"])
         assert carried_settings.ask_for_settings(client, 1).items() >= (carried | hidden).items()

@@ -276,7 +276,7 @@ def test_the_hook_announces_its_intent_and_then_asks_about_all_stopping_nodes(sc
     for name, value in {"get": get, "identities": identities, "other_hosts": lambda *_: []}.items():
         monkeypatch.setattr(pre_stop, name, value)
     assert pre_stop.why_wait("kafka-0", {}, allows_single_replica=True) == "no"
-    assert paths[-1] == "/can-stop?nodes=0,1&allow-single-replica=true"
+    assert paths[-1] == "/can-stop?nodes=0,1&allow-single-replica=true&allow-min-isr-equals-replicas=false"
     paths.clear()
     pre_stop.why_wait("kafka-0", {}, allows_single_replica=False, allows_min_isr_equals_replicas=True)
     assert paths[-1].endswith("&allow-single-replica=false&allow-min-isr-equals-replicas=true")

@@ -60,13 +60,10 @@ def test_refusals(reports, chosen, changes, words):
 
 def test_the_owner_learns_what_else_may_have_the_other_records():
     def describe(topic, **facts):
-        return " ".join(
-            describe_other_holders(topic, **{"is_tiered": False, "has_backup": False, "stores_choices": True} | facts)
-        )
+        return " ".join(describe_other_holders(topic, **{"is_tiered": False, "has_backup": False} | facts))
 
     assert "Consumers" in describe("orders") and "backup" not in describe("orders")
-    assert "tiered storage" in describe("orders", is_tiered=True) and "URL" not in describe("orders", has_backup=True)
-    assert "URL" in describe("orders", has_backup=True, stores_choices=False)
+    assert "tiered storage" in describe("orders", is_tiered=True) and "uploads" in describe("orders", has_backup=True)
     assert "Restart each schema registry" in describe("_schemas") and "by itself" in describe("__consumer_offsets")
 
 

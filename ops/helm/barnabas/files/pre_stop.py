@@ -75,8 +75,7 @@ def why_wait(
         _log("no node is ready, so waiting would protect nothing")
         return None
     query = f"nodes={','.join(map(str, stopping))}&allow-single-replica={str(allows_single_replica).lower()}"
-    if allows_min_isr_equals_replicas:  # Nodes of the first release do not know this parameter.
-        query += "&allow-min-isr-equals-replicas=true"
+    query += f"&allow-min-isr-equals-replicas={str(allows_min_isr_equals_replicas).lower()}"
     status, text = get(ready, f"/can-stop?{query}", CHECK_TIMEOUT_S)
     if status == 200:
         _log(text)

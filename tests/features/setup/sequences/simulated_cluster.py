@@ -182,9 +182,9 @@ class SimulatedCluster:
         settings = self.broker_settings[node_id] | changes
         self.broker_settings[node_id] = {name: value for name, value in settings.items() if name not in deletions}
 
-    def describe_settings(self, node, *, reports_secret_id):
+    def describe_settings(self, node):
         settings = {**node.settings, **self.list_usable_settings(node), SECRET_KEY: "", GENERATION: self.generation}
-        if reports_secret_id and node.backup[0]:
+        if node.backup[0]:
             settings["barnabas.backup.status.secret.id"] = node.secret.id.hex() if node.secret else ""
         return settings
 

@@ -82,11 +82,9 @@ def _cache_by_content(read, find_file):
 
 
 class SimulatedMachines:
-    def __init__(self, folder, monkeypatch, *, reports_secret_id=True):
-        """Nodes up to 0.6.0 do not report the id of their secret."""
+    def __init__(self, folder, monkeypatch):
         self.hosts = [FolderNode(folder / f"node{number}", 7000 + 10 * number) for number in (1, 2, 3)]
         self._cluster = SimulatedCluster()
-        self._describe = partial(self._cluster.describe_settings, reports_secret_id=reports_secret_id)
         self._output = io.StringIO()
         self._countdown = Countdown(monkeypatch, self._interrupt)
         monkeypatch.chdir(folder)
@@ -121,7 +119,9 @@ class SimulatedMachines:
             "has_active_controller": lambda *_: True,
             "read_membership": self._read_membership,
             "observe_votes": lambda client: self._read_membership(client).votes,
-            "read_broker_settings": lambda client, node, *_: self._describe(client.list_serving()[node]),
+            "read_broker_settings": lambda client, node, *_: self._cluster.describe_settings(
+                client.list_serving()[node]
+            ),
             "ask_for_settings": lambda client, node: select_cluster_settings(client.list_serving()[node].settings),
             "read_dynamic_settings": lambda client, node: cluster.list_usable_settings(client.list_serving()[node]),
             "alter_configs": lambda _, resource, *changes: cluster.alter_settings(int(resource.name), *changes),
@@ -139,7 +139,7 @@ class SimulatedMachines:
 
     def _read_membership(self, client):
         return self._cluster.describe_members(
-            {id_: self._describe(each) for id_, each in client.list_serving().items()}
+            {id_: self._cluster.describe_settings(each) for id_, each in client.list_serving().items()}
         )
 
     def _read_metadata(self, _, folder):

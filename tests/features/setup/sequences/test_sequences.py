@@ -13,7 +13,7 @@ SEEDS = [*range(25), *(pytest.param(each, marks=pytest.mark.long) for each in ra
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_simulated_nodes(tmp_path, monkeypatch, seed):
-    machines = SimulatedMachines(tmp_path, monkeypatch, reports_secret_id=seed % 4 > 0)
+    machines = SimulatedMachines(tmp_path, monkeypatch)
     steps.run_sequence(Owner(machines, tmp_path, seed), 8)
 
 

@@ -34,7 +34,7 @@ class Watcher:
         self.advertised = self.direct = self.registry = "works"
         self.listener, self.status = OWN, REGISTRY
         self.login = "barnabas-admin:secret"
-        self.is_on_node = self.is_old = False
+        self.is_on_node = False
         self.of_peer = None
         self.now_s = self.logins = self.registry_requests = 0
         self._histories = {}
@@ -69,7 +69,7 @@ class Watcher:
                 seen = ListenerHealth(1, "CLIENTS", "clients", "kafka-1", 7000, *self.of_peer)
                 snapshot.brokers[1].health = HealthStatus(HealthReport(listeners=(seen,)))
             checker = AccessChecker({"basic.auth.user.info": self.login}, self._histories, is_on_node=self.is_on_node)
-            checker.collect(snapshot, {1: None if self.is_old else ClientAccess(self.listener, self.status)}, OPEN)
+            checker.collect(snapshot, {1: ClientAccess(self.listener, self.status)}, OPEN)
         assert UNCHECKED not in [each.kind for each in evaluate_snapshot(snapshot, ()).problems]
         return [each.kind for each in findings(snapshot)]
 
@@ -96,7 +96,6 @@ CASES = {
     "another password": ({"advertised": "password-refused"}, UNCHECKED),
     "the login of another registry": ({"login": "key:secret"}, UNCHECKED),
     "another mechanism": ({"listener": replace(OWN, takes_passwords=False), "advertised": "fails"}, UNCHECKED),
-    "an older release": ({"is_old": True}, UNCHECKED),
     "the registry does not start": ({"registry": "no-response"}, "registry-failing"),
     "its own port": ({"registry": "unreachable", "is_on_node": True}, "registry-failing"),
     "its port from elsewhere": ({"registry": "unreachable"}, UNCHECKED),

@@ -12,8 +12,6 @@ from msgspec.structs import replace
 from broker.backup import position_table, uploader, writer
 from broker.backup.coordinator import Coordinator
 from broker.backup.log_snapshot import LogSnapshot
-from broker.backup.messages import Resume
-from broker.backup.participant import Participant
 from broker.backup.position_table import PositionTable
 from broker.backup.status import RetryError
 from broker.environment.time_slicing import run_to_completion
@@ -217,22 +215,16 @@ async def change_at_random(cluster, rng):
 
 
 @pytest.mark.parametrize(
-    ("size", "seed", "is_older_release"),
+    ("size", "seed"),
     [
-        (1, 0, False),
-        pytest.param(3, 1, False, marks=pytest.mark.extended),
-        pytest.param(1, 2, True, marks=pytest.mark.extended),
-        *(pytest.param(1 + seed % 2 * 2, seed, False, marks=pytest.mark.long) for seed in range(3, 13)),
+        (1, 0),
+        pytest.param(3, 1, marks=pytest.mark.extended),
+        *(pytest.param(1 + seed % 2 * 2, seed, marks=pytest.mark.long) for seed in range(2, 13)),
     ],
 )
-def test_points_of_the_changes_equal_points_of_all_partitions(size, seed, is_older_release, monkeypatch):
+def test_points_of_the_changes_equal_points_of_all_partitions(size, seed, monkeypatch):
     """`BackupCluster` compares each step."""
     monkeypatch.setattr(writer, "POINTS_PER_FULL", 15)
-    if is_older_release:
-        handle = Participant.handle
-        monkeypatch.setattr(
-            Participant, "handle", lambda self, call: handle(self, Resume(call.cut) if type(call) is Resume else call)
-        )
     cluster, rng = BackupCluster(size, SETTINGS), random.Random(seed)
 
     async def scenario():

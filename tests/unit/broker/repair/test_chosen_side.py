@@ -199,7 +199,7 @@ async def test_no_broker_calls_the_backup_ok_until_it_has_the_chosen_records(clu
     await cluster.reassign([2, 3])
     kept = await back_up_and_differ(cluster, 3)
     point = cluster.running[0].broker.backup.status.point
-    with patch.object(Coordinator, "_update_choices"):  # As in release 0.6.
+    with patch.object(Coordinator, "_update_choices"):  # The coordinator has not applied the choice yet.
         assert not (await cluster.keep(3)).code
         assert cluster.list_backup_states() == [State.INCOMPLETE] * 3
         status = await run_command(cluster, "backup", "status")

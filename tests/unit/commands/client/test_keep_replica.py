@@ -22,24 +22,23 @@ def report(offset=5, compared_offset=None):
     return ReplicaDifference(topic="orders", partition=0, offset=offset, **fields)
 
 
-def new_planner(monkeypatch, older=(), moving=(), usable_bytes=1000, discards=False, stores_choices=True):
+def new_planner(monkeypatch, apache_kafka=(), moving=(), usable_bytes=1000, discards=False):
     partition = Partition(0, leader=1, replicas=[1, 2, 3], isr=[1, 2, 3])
-    reply = RecopyReply(log_dir="/data", size_bytes=600, usable_bytes=usable_bytes, stores_choices=stores_choices)
+    reply = RecopyReply(log_dir="/data", size_bytes=600, usable_bytes=usable_bytes)
     monkeypatch.setattr(keep_replica, "reassignments", lambda client: moving)
     monkeypatch.setattr(keep_replica, "describe_partition", lambda client, name: (TOPIC_ID, partition))
     monkeypatch.setattr(keep_replica, "call_recopy", lambda client, broker, call: reply)
-    return keep_replica._Planner(None, ReportedDifferences([], [1, 2, 3], [], list(older)), 1, discards=discards)
+    return keep_replica._Planner(None, ReportedDifferences([], [1, 2, 3], [], list(apache_kafka)), 1, discards=discards)
 
 
 @pytest.mark.parametrize(
     ("facts", "words"),
     [
-        ({"older": [3]}, "upgrade broker 3 first"),
-        ({"older": [1]}, "upgrade broker 1 first"),
+        ({"apache_kafka": [3]}, "with Barnabas on broker 3 first"),
+        ({"apache_kafka": [1]}, "with Barnabas on broker 1 first"),
         ({"moving": [NAME]}, "it is being reassigned"),
         ({"usable_bytes": 599}, "broker 3 needs 600 bytes in /data"),
         ({"usable_bytes": 599}, "or let --discard delete"),
-        ({"usable_bytes": 599, "discards": True, "stores_choices": False}, "upgrade it and"),
     ],
 )
 def test_refusals(monkeypatch, facts, words):
@@ -54,7 +53,7 @@ def test_only_a_log_without_room_is_discarded(monkeypatch, usable_bytes, discard
 
 
 def test_the_copies_of_all_partitions_must_fit_together(monkeypatch):
-    planner = new_planner(monkeypatch, older=[2])
+    planner = new_planner(monkeypatch, apache_kafka=[2])
     assert planner.plan(NAME, [report()]).plan.copied == [3]
     with pytest.raises(CannotKeepError, match="Free some space"):
         planner.plan(TopicPartition("orders", 1), [report()])

@@ -10,8 +10,6 @@ from commands.setup.backup_encryption import apply_option
 from commands.setup.cluster_key import BACKUP, create_key, create_next_key, read_key
 from commands.setup.installation import Installation
 from commands.setup.plan import SetupError
-from commands.setup.rules.keys import check_all_can_encrypt
-from config.backup_secret import SECRET_KEY
 from restore.store_access import open_retrying_backup
 from storage.backup.encoding import encode_backup_id
 from storage.backup.points import BACKUP_ID
@@ -41,15 +39,6 @@ def test_only_a_key_with_a_secret_has_the_new_format(tmp_path):
 
 def test_a_new_ca_keeps_the_secret():
     assert create_next_key(ENCRYPTED).backup_secret == SECRET_TEXT
-
-
-def test_all_nodes_must_show_that_they_can_encrypt():
-    new = {"node.id": "1", SECRET_KEY: ""}
-    check_all_can_encrypt({1: new, 2: new})
-    with pytest.raises(SetupError, match="node 2 runs an older release"):
-        check_all_can_encrypt({1: new, 2: {"node.id": "2"}})
-    with pytest.raises(SetupError, match="node 2 is down"):
-        check_all_can_encrypt({1: new, 2: {}})
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""A reader of release 0.5 fails on any value of an enum that it does not know, so a node sends it none."""
+"""A node reports every kind of refusal and backlog, and sends no other value that the previous release lacks."""
 
 import json
 from unittest.mock import patch
@@ -9,20 +9,14 @@ from client.broker_status import build_status_request
 from protocol.extensions.apply_status import ApplyState
 from protocol.extensions.group_backlog import Backlog, BacklogKind
 from protocol.extensions.group_lag import Progress
-from protocol.extensions.later_kinds import ALL_KINDS_KEY
-from protocol.extensions.refusals import REFUSALS_KEY, Refusal, RefusalKey, RefusalKind
+from protocol.extensions.refusals import ALL_KINDS_KEY, REFUSALS_KEY, Refusal, RefusalKey, RefusalKind
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.describe_configs import DescribeConfigsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from tests.support.node_in_memory import Machine
 
-REFUSALS_OF_0_5 = """node-crashes login-refused access-denied records-too-large requests-invalid jobs-dropped
-jobs-failing transactions-time-out records-expired"""
-BACKLOGS_OF_0_5 = """undecided group-too-slow queue-too-slow group-without-commit group-blocked group-stuck
-group-stopped queue-stopped"""
 
-
-def test_only_a_reader_that_asks_for_all_kinds_gets_later_ones():
+def test_every_reader_gets_all_kinds():
     refusal_kinds, backlog_kinds = ["later", *RefusalKind], ["later", *BacklogKind]
 
     async def work(life):
@@ -39,12 +33,9 @@ def test_only_a_reader_that_asks_for_all_kinds_gets_later_ones():
             response = await client.ask(request, 4, ListGroupsResponse)
             return {each["group"]: each["kind"] for each in decode_tag(response, Tag.GROUP_BACKLOGS, list)}
 
-        assert await ask_refusals(ALL_KINDS_KEY) == refusal_kinds
-        assert sorted(await ask_refusals()) == sorted(REFUSALS_OF_0_5.split())
-        assert await ask_backlogs({"reads_all_kinds": True}) == {each: each for each in backlog_kinds}
-        assert await ask_backlogs({"group": None}) == {
-            each: each if each in BACKLOGS_OF_0_5.split() else "undecided" for each in backlog_kinds
-        }
+        assert await ask_refusals(ALL_KINDS_KEY) == await ask_refusals() == refusal_kinds
+        for query in ({"reads_all_kinds": True}, {"group": None}):
+            assert await ask_backlogs(query) == {each: each for each in backlog_kinds}
 
     with (
         patch.object(
@@ -55,7 +46,7 @@ def test_only_a_reader_that_asks_for_all_kinds_gets_later_ones():
         Machine(1).run(work)
 
 
-def test_the_other_enums_of_reports_have_only_the_values_of_0_5():
-    """Before you add a value, convert it for older readers in `protocol/extensions/later_kinds.py`."""
+def test_the_other_enums_of_reports_have_only_the_values_of_0_9_0():
+    """Before you add a value, make sure that the previous release's tools can decode it."""
     assert set(ApplyState) == {"applied", "pending", "withheld", "failed"}
     assert set(Progress) == {"no members", "keeping up", "catching up", "unknown", "falling behind", "stuck"}
