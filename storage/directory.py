@@ -82,7 +82,6 @@ from storage.log_folders import describe_foreign, has_log_files, remove_log_fold
 from storage.log_setup import topic_id_path
 from storage.manifest import read_manifest, write_manifest
 from storage.open_segments import OpenSegments
-from storage.readable_log import floor_of
 from storage.rewrite import choose_check_budget
 from storage.segment import revoke_files
 
@@ -492,7 +491,7 @@ class LogDirectories:
                 "preferably the one in a directory that failed recently"
             )
         directory.note(job.log)
-        job.log.on_suspicion = self.on_suspicion
+        job.log.set_suspicion_listener(self.on_suspicion)
         if job.log.needs_repair:
             self.damaged.append(topic_partition)
         self.foreign_folders.pop(job.log.directory, None)
@@ -712,7 +711,7 @@ class LogDirectories:
         self.free_name(future)
         future.update_high_watermark(current.high_watermark)
         # A log is not compacted while it is copied.
-        future.first_dirty_offset = current.first_dirty_offset
+        future.set_first_dirty_offset(current.first_dirty_offset)
         # A future log has no manifest, so it forgets its gaps if the node restarts during the move.
         future.producer_state.note_gap(max(current.producer_state.gap_end, current.first_dirty_offset or 0))
         future.producer_state.remove_others(current.producer_state.producers, current.log_end_offset)
@@ -775,7 +774,7 @@ class LogDirectories:
                 space=directory.space,
                 **self._settings._asdict(),
             )
-            copy.first_dirty_offset = 0  # Its gaps come from compaction, even if the topic is no longer compacted.
+            copy.set_first_dirty_offset(0)  # Its gaps come from compaction, even if the topic is no longer compacted.
             return copy
 
         return create
@@ -797,7 +796,7 @@ class LogDirectories:
         self.free_name(copy)
         self._rename(copy, copy.directory, path)
         copy.moved_to(path)
-        copy.on_suspicion = self.on_suspicion
+        copy.set_suspicion_listener(self.on_suspicion)
         self.logs[name] = copy
         directory.logs_count += 1
         directory.note(copy)
@@ -881,12 +880,7 @@ class LogDirectories:
         too.
         """
         directory = self.of(log)
-        point = log.truncation_point(offset)
-        log.recovery_point = min(log.recovery_point, point)
-        # Future appends to the segment that becomes active are dirty.
-        dirty_from = min(log.segments[floor_of(log.segments, offset)].base_offset, offset)
-        if log.first_dirty_offset is not None:
-            log.first_dirty_offset = min(log.first_dirty_offset, dirty_from)
+        point, dirty_from = log.prepare_truncation(offset)
         says_no_more = (
             directory.recovery_points.get(log.topic_partition, 0) <= point
             and directory.first_dirty_offsets.get(log.topic_partition, 0) <= dirty_from

@@ -306,7 +306,7 @@ class LoadJob:
             if self._checkpoint is not None:
                 self._checkpoint.run()
             self.log = self._open()
-            self.log.first_dirty_offset = self._first_dirty_offset
+            self.log.set_first_dirty_offset(self._first_dirty_offset)
         except (IsADirectoryError, NotADirectoryError, FileExistsError) as e:
             self.failure = CorruptLogError(self._path, f"{e.filename} is in the way: {e.strerror}")
         except OSError as e:

@@ -62,7 +62,7 @@ class SegmentReplacement:
         first = floor_of(log.segments, new.base_offset)
         if log.segments[first : first + len(old)] != list(old) or old[-1] is log.active:
             return None
-        log.replacement = cls(log, old, new)
+        log.set_replacement(cls(log, old, new))
         return log.replacement
 
     def advance(self, now_ms: int) -> Wait | None:
@@ -81,7 +81,7 @@ class SegmentReplacement:
         except OSError as e:
             raise storage_error(log.log_dir, e, f"replacing segments of {log.topic_partition}") from e
         if wait is None:
-            log.replacement = None
+            log.set_replacement(None)
             self._wait = _nothing  # A bound method would keep this object, and its segment, in a reference cycle.
         else:
             self._wait = wait
@@ -107,9 +107,7 @@ class SegmentReplacement:
         return self._sync_names
 
     def _take_over(self, now_ms: int) -> Wait:
-        log = self._log
-        first = floor_of(log.segments, self._new.base_offset)
-        log.segments = [*log.segments[:first], self._new, *log.segments[first + len(self._old) :]]
+        self._log.replace_segments(len(self._old), self._new)
         self._step = self._set_aside
         return self._set_aside(now_ms)
 

@@ -398,7 +398,7 @@ class LogRepair:
         """
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):
-            log.note_compacted()
+            await self._replica.change_log(log.note_compacted)
             return True
         # A lost file leaves a gap between segments, so one inside a segment was copied or accepted.
         inside = [each for each in gaps if each.position < segment.size]

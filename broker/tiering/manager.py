@@ -136,14 +136,14 @@ class RemoteLogManager:
         def update() -> None:
             log, key = replica.log, key_of(replica)
             if not log.config.is_tiered or not self.metadata.is_loaded(key):
-                log.tiered_end_offset = 0  # Unknown counts as not copied.
+                log.set_tiered_end_offset(0)  # Unknown counts as not copied.
                 return
             offset = max(log.local_start_offset, log.tiered_end_offset if is_appended else 0)
             segments, damaged = self.metadata.state.partition(*key), self._local_retention.damaged_copies(replica)
             end_offset = segments.copied_end(
                 offset, lineage_of(log), log.log_end_offset, damaged | self._lost.of(replica)
             )
-            log.tiered_end_offset = end_offset if end_offset > log.log_start_offset else 0
+            log.set_tiered_end_offset(end_offset if end_offset > log.log_start_offset else 0)
 
         # With a slow directory, another thread may be writing to the log.
         replica.when_idle(update)

@@ -127,6 +127,8 @@ class CleanerPass:
         if not self._is_wanted or self._log.segments_owner is not None:
             return []
         self._log.claim_segments(self)
+        if self.cleanable.is_reset:
+            self._log.set_first_dirty_offset(self.cleanable.first_dirty_offset)
         return [each for each in self._log.segments if each.base_offset < self.cleanable.end_offset]
 
     async def _run(
@@ -157,8 +159,7 @@ class CleanerPass:
             return None
         if result.next_dirty_offset <= self.cleanable.first_dirty_offset < self.cleanable.end_offset:
             raise CompactionError("log.cleaner.dedupe.buffer.size is too small for one key")
-        self._log.first_dirty_offset = result.next_dirty_offset
-        self._log.tombstones_due_ms = result.tombstones_due_ms
+        self._log.record_compaction(result.next_dirty_offset, result.tombstones_due_ms)
         return result
 
     async def _next_report(self) -> Replacement | CompactionResult | None:

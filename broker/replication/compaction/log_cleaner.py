@@ -25,6 +25,7 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
@@ -205,6 +206,11 @@ class _Inspection:
         )
 
 
+def _allows_extra_pass(log: Log, candidate: CleanableRange) -> bool:
+    """A pass only for tombstones rewrites the whole compacted part, so the topic must have asked for a deadline."""
+    return log.config.max_compaction_lag_ms < UNLIMITED and candidate.is_clean_part_whole
+
+
 def _find_first_timestamp(segment: Segment) -> int:
     """The empty batch of a repair has no timestamp, and must not exempt later records from max.compaction.lag.ms."""
     timestamp = segment.load_first_timestamp()
@@ -350,7 +356,10 @@ class LogCleaner:
             ratio = candidate.dirty_ratio
             largest_ratio = max(largest_ratio, ratio)
             longest_delay_ms = max(longest_delay_ms, candidate.delay_ms)
-            is_due = candidate.is_worthwhile or self._can_remove_tombstones(replica, candidate, now_ms)
+            is_due = candidate.is_worthwhile
+            if not is_due and _allows_extra_pass(replica.log, candidate):
+                replica.when_idle(partial(replica.log.estimate_tombstones_due, now_ms))
+                is_due = self._can_remove_tombstones(replica, now_ms)
             if is_due and (dirtiest is None or ratio > dirtiest[0]) and self._may_change(replica):
                 dirtiest = ratio, replica, found
         self.stats.looked(self._clock.wall_ms(), largest_ratio, longest_delay_ms)
@@ -362,18 +371,9 @@ class LogCleaner:
             return False
         return self._begin(dirtiest[1], dirtiest[2])
 
-    def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
-        """Whether an extra pass should now remove all the tombstones that earlier passes have left in the log.
-
-        It rewrites the whole compacted part, so only a topic that has asked for a deadline gets one.
-        """
-        log = replica.log
-        if log.config.max_compaction_lag_ms >= UNLIMITED or not candidate.is_clean_part_whole:
-            return False
-        if log.tombstones_due_ms is None:
-            # Apache Kafka or an older release has compacted it. Their delete horizons are no later than this.
-            log.tombstones_due_ms = min(now_ms + log.config.delete_retention_ms, UNLIMITED)
-        return 0 < log.tombstones_due_ms <= now_ms and not self._manager.absent_replicas(replica)
+    def _can_remove_tombstones(self, replica: Replica, now_ms: int) -> bool:
+        """Whether an extra pass would now remove all the tombstones that earlier passes have left in the log."""
+        return 0 < (replica.log.tombstones_due_ms or 0) <= now_ms and not self._manager.absent_replicas(replica)
 
     def _may_change(self, replica: Replica) -> bool:
         return not (replica.log.needs_repair or self._manager.has_difference(replica.topic_partition, replica.topic_id))
@@ -459,15 +459,13 @@ class LogCleaner:
         found = looked.cleanable if looked.cleanable.is_worthwhile else looked.cleanable.without_dirty_part()
         if not looked.is_still_there(log) or log.replacement is not None or log.segments_owner or log.needs_repair:
             return False
-        if found.is_reset:
-            if log.first_dirty_offset is not None and log.first_dirty_offset > log.log_end_offset:
-                logger.warning(
-                    "%s: the cleaner's checkpoint says %d, but the log ends at %d; all of it is compacted again",
-                    replica.topic_partition,
-                    log.first_dirty_offset,
-                    log.log_end_offset,
-                )
-            log.first_dirty_offset = found.first_dirty_offset
+        if found.is_reset and (log.first_dirty_offset or 0) > log.log_end_offset:
+            logger.warning(
+                "%s: the cleaner's checkpoint says %d, but the log ends at %d; all of it is compacted again",
+                replica.topic_partition,
+                log.first_dirty_offset,
+                log.log_end_offset,
+            )
         compactor = self._idle.pop()[0] if self._idle else self._new_compactor()
         begun = self._passes[replica] = CleanerPass(self._manager, replica, found, compactor)
         task = asyncio.get_running_loop().create_task(self._do(begun))

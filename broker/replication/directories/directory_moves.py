@@ -377,7 +377,7 @@ class DirectoryMoves:
         rename is durable."""
         directories, current, name = self._directories, replica.log, replica.topic_partition
         future.update_config(current.config)
-        future.tiered_end_offset = current.tiered_end_offset
+        future.set_tiered_end_offset(current.tiered_end_offset)
         sync = directories.rename_for_future(name)
 
         def synced(failure: Exception | None) -> None:

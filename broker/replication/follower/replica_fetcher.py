@@ -534,6 +534,7 @@ class ReplicaFetcher:
         new records are appended below that point. With the old checkpoint, crash recovery would wrongly assume that
         these new records are synced.
         """
+        await replica.wait_until_idle()
         manager, partition_log = self._manager, replica.log
         directory = manager.directories.of(partition_log)
         job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)
@@ -542,6 +543,7 @@ class ReplicaFetcher:
             await manager.run_in_order(partition_log.log_dir, _nothing if job is None else job.run)
             if directory.is_checkpoint_due:
                 raise TransientStorageError(partition_log.log_dir, "there is no disk space for its checkpoint")
+            await replica.wait_until_idle()
             # A running sync may have finished meanwhile, and another checkpoint may have recorded it.
             job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)
             if job is None:

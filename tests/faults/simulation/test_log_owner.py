@@ -48,3 +48,11 @@ def test_a_change_that_does_not_wait_for_the_thread_is_noticed():
 
     with patch.object(Replica, "advance_high_watermark", advance_without_waiting):
         assert any("while a thread owns it" in each for each in new_world(4).run().violations)
+
+
+def test_an_assignment_from_outside_the_log_is_noticed():
+    def assign(replica):
+        replica.log.first_dirty_offset = None
+
+    with patch.object(Replica, "advance_high_watermark", assign):
+        assert any("assigns first_dirty_offset" in each for each in new_world(4).run().violations)

@@ -26,7 +26,7 @@ from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRes
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.schema import Message
 from storage import checkpoints
-from tests.support.waiting import NEVER_MS, until
+from tests.support.waiting import DEADLINE_S, NEVER_MS, until
 from tests.support.wire import WireClient
 from tests.unit.broker import mini_cluster as mini_cluster_module
 from tests.unit.broker.mini_cluster import MiniCluster, mini_cluster
@@ -206,6 +206,28 @@ async def test_a_recovery_point_on_disk_is_never_beyond_a_truncation(cluster: Mi
         await until(lambda: replica.log.log_end_offset == 1, "it was truncated")
         assert checkpoints.decode_offsets(checkpoint.read_bytes())[replica.topic_partition] == 1
         await write(second, "t", b"after")
+
+
+async def test_a_truncation_is_not_prepared_while_the_thread_owns_the_log(
+    cluster: MiniCluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    await cluster.create_topic("t")
+    async with connected(cluster.nodes[1]) as first:
+        await write(first, "t", b"everywhere")
+        cluster.cut_off = {1}
+        await write(first, "t", b"lost", b"too", acks=1)
+    replica, may_end = cluster.replica(1, "t"), threading.Event()
+    replica.log.flush(0)
+    await cluster.change("t", leader=2, isr=[2, 3])
+    replica.run_alone(lambda: may_end.wait(DEADLINE_S), lambda _: None)
+    try:
+        with caplog.at_level(logging.INFO):
+            cluster.cut_off = set()
+            await until(lambda: "truncated to 1" in caplog.text, "the truncation is due")
+        assert replica.log.recovery_point == 3
+    finally:
+        may_end.set()
+    await until(lambda: replica.log.log_end_offset == 1, "it was truncated")
 
 
 async def test_logs_that_are_cut_at_once_do_not_undo_each_others_checkpoints(
