@@ -441,6 +441,11 @@ class ReadableLog:
         """
         return max(self.log_start_offset, self.segments[0].base_offset)
 
+    def is_in_older_segment(self, offset: int, end_offset: int) -> bool:
+        """Whether a later segment begins after `offset`, and at or before `end_offset`."""
+        segments = self.segments
+        return offset < segments[floor_of(segments, end_offset)].base_offset
+
     def is_remote(self, offset: int) -> bool:
         return self.config.is_tiered and self.log_start_offset <= offset < self.segments[0].base_offset
 

@@ -92,6 +92,8 @@ def fetch_without_session(
     for requested, (replica, fetched) in zip(result.active, result.found.items(), strict=True):
         replica.stats.total_fetch_requests += 1
         fetch.watch(replica, requested, fetched[_SIZE])
+    if result.size:
+        fetch.recheck_all()
     return fetch
 
 

@@ -189,6 +189,15 @@ class DelayedFetch(Deferred[Any]):
         if self.missing_bytes <= 0:
             self.expire()
 
+    def recheck_all(self) -> None:
+        """Ends the wait of a fetch that has read too few bytes, if its partitions have more than it could read.
+
+        A read stops at the end of a segment, and before a batch that does not fit. No append announces those records.
+        """
+        for replica in self.watched:
+            if self.is_waiting:
+                self.recheck(replica)
+
     def expire(self) -> None:
         """Ends the fetch's wait. The response is built only after the current event loop callback has returned, because
         that callback may still append to more partitions.

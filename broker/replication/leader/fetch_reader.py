@@ -314,8 +314,10 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
 def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, params: FetchParams) -> int:
     """Returns how many bytes the fetch would get between `offset` and `end_offset`, up to about `max_bytes`.
 
-    Compaction may have removed all records in that range. The result is then `min_bytes`, so that the fetch stops
-    waiting and the reader can skip the range.
+    The result is `min_bytes`, so that the fetch stops waiting, if waiting could not give the reader more:
+
+    - `offset` is in an older segment than `end_offset`. A read never continues into the next segment.
+    - Compaction has removed all records in the range.
 
     Raises the same errors as `Log.read` with `wait=False`.
     """
@@ -323,7 +325,8 @@ def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, param
     if recent is not None:
         return recent[2]
     found = params.read_log(log, offset, max_bytes, max_offset=end_offset, wait=False)
-    return found.size if found.size or found.first_offset <= offset else params.min_bytes
+    is_complete = log.is_in_older_segment(offset, end_offset) if found.size else found.first_offset > offset
+    return params.min_bytes if is_complete else found.size
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
