@@ -66,7 +66,7 @@ def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -
     uses_ids = context.api_version >= TOPIC_ID_VERSION
     if context.node.authorizer is None and not uses_ids:
         # No topic is refused, hidden or renamed.
-        return context.node.groups.fetch_offsets(client_of(context), group, require_stable)
+        return context.node.groups.fetch_offsets(client_of(context), group, require_stable, context.follows_commit)
     return _fetch_filtered(group, require_stable, context, uses_ids)
 
 
@@ -109,7 +109,8 @@ def _fetch_filtered(
         response.topics += refused
         return response
 
-    return map_result(context.node.groups.fetch_offsets(client_of(context), group, require_stable), respond)
+    fetched = context.node.groups.fetch_offsets(client_of(context), group, require_stable, context.follows_commit)
+    return map_result(fetched, respond)
 
 
 def _unauthorized_topics(topics: Iterable[RequestTopic | ResponseTopic], context: RequestContext) -> frozenset[str]:

@@ -224,6 +224,9 @@ class Groups:
                 return group
         return None
 
+    def select_unknown(self, group_ids: Iterable[str]) -> list[str]:
+        return [group_id for group_id in group_ids if self.get(group_id) is None]
+
     def ids(self) -> Iterator[str]:
         """Yields the ids of all groups. Groups may be added or removed during the iteration."""
         for kind in self.kinds:

@@ -26,11 +26,12 @@ from broker.coordinator.groups.new_partitions import NewPartitionCommits
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore, is_valid_for
+from broker.coordinator.groups.replicated_offsets import ReplicatedOffsets
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.groups.topic_growth import TopicGrowth
 from broker.coordinator.groups.uncommitted_partitions import FindEmpty, UncommittedPartitions
-from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
+from broker.coordinator.runtime.shard import CoordinatorResult, LogProgress, ShardTimers, reply_to_read
 from broker.environment.environment import Clock
 from broker.metadata.losses import Losses
 from protocol.coordinator.group import (
@@ -90,6 +91,7 @@ class GroupShard:
 
         self.topic_partition = topic_partition
         self.store = OffsetStore()
+        self._replicated = ReplicatedOffsets(self.store.committed)
         self._topics = topics
         self._end_offset = 0
         """The offset after the last record that was replayed."""
@@ -134,6 +136,7 @@ class GroupShard:
         self.offsets = OffsetRequests(
             self.groups,
             self.store,
+            self._replicated,
             topics,
             self.classic.rebalances.on_commit,
             settings,
@@ -178,6 +181,7 @@ class GroupShard:
             return
         group_id = key.group
         if value is None:
+            self._replicated.on_deletion_or_marker(group_id)
             self.store.replay_tombstone(group_id, key.topic, key.partition)
             return
         if type(value) is not OffsetCommitValue:
@@ -196,6 +200,8 @@ class GroupShard:
             offset,
         )
         if producer_id == NO_PRODUCER_ID:
+            if offset >= self._replicated.progress.high_watermark:
+                self._replicated.keep_replaced(group_id, key.topic, (key.partition,), offset)
             self.store.committed.put(group_id, key.topic, key.partition, committed)
         else:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
@@ -218,7 +224,10 @@ class GroupShard:
             self.classic.replay_simple(group_id)
 
     def replay_end_transaction(self, producer_id: int, is_commit: bool) -> set[str]:
-        return self.store.replay_end_transaction(producer_id, is_commit)
+        group_ids = self.store.replay_end_transaction(producer_id, is_commit)
+        for group_id in group_ids if is_commit else ():
+            self._replicated.on_deletion_or_marker(group_id)
+        return group_ids
 
     def hard_state(self) -> dict[str, object]:
         """Returns all of the shard's state that is rebuilt from the log, in a form that can be compared with `==`."""
@@ -239,6 +248,9 @@ class GroupShard:
         yield from self.new_partitions.finish_loading()
         self._lost_offsets.on_loaded()
         self._expiry.schedule()
+
+    def on_activated(self, progress: LogProgress) -> None:
+        self._replicated.progress = progress
 
     def on_losses(self, partitions: Set[TopicPartition]) -> None:
         self._lost_offsets.on_losses(partitions, self._end_offset)
@@ -326,7 +338,7 @@ class GroupShard:
             has_state = not states or group.state_name.lower() in wanted_states
             return has_state and (not types or group.kind.value in wanted_types)
 
-        return CoordinatorResult(
+        return reply_to_read(
             [
                 ListGroupsResponse.ListedGroup(
                     group_id=group.group_id,
@@ -340,10 +352,10 @@ class GroupShard:
         )
 
     def describe(
-        self, group_ids: Iterable[str], api_version: int
+        self, group_ids: Sequence[str], api_version: int
     ) -> CoordinatorResult[list[DescribeGroupsResponse.DescribedGroup]]:
         described = [self._describe(group_id, api_version) for group_id in group_ids]
-        return CoordinatorResult(described, waits_for_commit_of=tuple(group.group_id for group in described))
+        return reply_to_read(described, self.groups.select_unknown(group_ids))
 
     def _describe(self, group_id: str, api_version: int) -> DescribeGroupsResponse.DescribedGroup:
         group = self.groups.get(group_id)

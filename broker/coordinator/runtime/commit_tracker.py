@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from broker.coordinator.runtime.runtime_context import RuntimeContext
+from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.runtime.timers import Alarm
 from protocol.errors import ErrorCode
 
@@ -111,18 +112,15 @@ class CommitTracker:
         if offset >= self.high_watermark:
             self._last_offsets[entity] = offset
 
-    def last_offset_of(self, waits_for_commit_of: tuple[str, ...] | None) -> int:
-        """Returns the log offset that the high watermark must pass before a reply is sent, or -1 if the reply need not
-        wait.
-
-        `waits_for_commit_of` has the group ids or transactional ids whose state the reply reveals. None means every id
-        in the shard.
+    def last_offset_of(self, result: CoordinatorResult[Any]) -> int:
+        """Returns the log offset that the high watermark must pass before the reply of an operation without records is
+        sent, or -1 if the reply need not wait.
         """
-        if waits_for_commit_of is None:
+        if (entities := result.waits_for_commit_of) is None:
             return self.next_offset - 1
-        if not waits_for_commit_of:
-            return -1
-        last = max(self._last_offsets.get(entity, -1) for entity in waits_for_commit_of)
+        if not entities:
+            return self._loaded_end_offset - 1 if result.waits_for_loaded_state else -1
+        last = max(self._last_offsets.get(entity, -1) for entity in entities)
         if last < 0 and self._loaded_end_offset > self.high_watermark:
             return self._loaded_end_offset - 1
         return last

@@ -14,7 +14,7 @@ counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Generic, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
@@ -53,9 +53,9 @@ class EncodedRecords(msgspec.Struct):
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """The result of an operation on a shard: a reply, and the records to append.
 
-    A reply must not show uncommitted state. So `waits_for_commit_of` names the groups or transactional ids whose state
-    the reply shows. The reply waits until the records of those groups or ids are committed. `waits_for_commit_of=None`
-    names every group or id of the shard, and `waits_for_commit_of=()` names none.
+    A client must not act on uncommitted state. So `waits_for_commit_of` names the groups or transactional ids whose
+    state the reply shows. The reply waits until the records of those groups or ids are committed.
+    `waits_for_commit_of=None` names every group or id of the shard, and `waits_for_commit_of=()` names none.
 
     With `is_atomic`, `records` go into one batch. Otherwise they may be split into several batches.
     """
@@ -73,6 +73,26 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     Set this for a read-only operation whose reply would do harm if it were stale. Writes do not need it, because only
     the leader can commit a record.
     """
+    waits_for_loaded_state: bool = False
+    """Whether the reply waits until the records that the shard has loaded are committed, even if it names no id."""
+
+
+def reply_to_read(reply: T, not_found: Iterable[str] = ()) -> CoordinatorResult[T]:
+    """Returns the result of a read that does not wait for the shard's own pending writes.
+
+    Monitoring needs answers most when a follower is down and nothing can be committed. Lists and descriptions may
+    therefore show a change that is not committed yet: no client decides by them which records it reads or writes.
+
+    The reply does wait if an id in `not_found` is only being deleted, because a client might take that as final.
+    """
+    return CoordinatorResult(reply, waits_for_commit_of=tuple(not_found), waits_for_loaded_state=True)
+
+
+class LogProgress(Protocol):
+    """How far an active shard's log is written and committed. During a replay, `next_offset` is behind its batch."""
+
+    next_offset: int
+    high_watermark: int
 
 
 class TransactionContext(NamedTuple):
@@ -145,6 +165,10 @@ class CoordinatorShard(Protocol):
         """Builds the state that is kept only in memory, after the log was replayed. Each `yield` lets other
         tasks run.
         """
+        ...
+
+    def on_activated(self, progress: LogProgress) -> None:
+        """Called after `finish_loading`, before the first operation. The runtime keeps `progress` up to date."""
         ...
 
     def on_unloaded(self) -> None:

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 from msgspec.structs import replace
 
-from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, LogProgress, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from broker.coordinator.share_state.settings import ShareStateSettings
 from broker.coordinator.share_state.stored_state import (
@@ -209,6 +209,9 @@ class ShareShard:
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         self.pruning.start()
         yield
+
+    def on_activated(self, progress: LogProgress) -> None:
+        pass
 
     def on_unloaded(self) -> None:
         """Does nothing, because this shard keeps no pending requests."""

@@ -29,7 +29,14 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
-from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey
+from broker.coordinator.runtime.shard import (
+    NOTHING,
+    CoordinatorResult,
+    LogProgress,
+    ShardTimers,
+    TimerKey,
+    reply_to_read,
+)
 from broker.coordinator.runtime.sweep import Sweep
 from broker.coordinator.transactions.decisions import (
     Decision,
@@ -210,6 +217,9 @@ class TransactionShard:
         self._schedule_timeouts()
         self._schedule_expiry()
 
+    def on_activated(self, progress: LogProgress) -> None:
+        pass
+
     def on_unloaded(self) -> None:
         for pending in self.completing.values():
             pending.cancel()
@@ -367,12 +377,12 @@ class TransactionShard:
                 DescribeTransactionsResponse.TopicData(topic=topic, partitions=partitions)
                 for topic, partitions in by_topic(transaction.partitions).items()
             ]
-        return CoordinatorResult(described, waits_for_commit_of=(transactional_id,))
+        return reply_to_read(described, [transactional_id] if transaction is None else ())
 
     def list_transactions(
         self, ids: Iterable[str], wanted: ListFilter, now_ms: int
     ) -> CoordinatorResult[list[ListTransactionsResponse.TransactionState]]:
-        return CoordinatorResult(
+        return reply_to_read(
             [
                 ListTransactionsResponse.TransactionState(
                     transactional_id=each.transactional_id,

@@ -8,7 +8,7 @@ from typing import Any, Generic, TypeVar
 from broker.coordinator.groups.group import Groups, GroupType
 from broker.coordinator.groups.modern.records import GroupRecords
 from broker.coordinator.groups.modern.sessions import G, MemberSessions
-from broker.coordinator.runtime.shard import CoordinatorResult
+from broker.coordinator.runtime.shard import CoordinatorResult, reply_to_read
 from protocol.errors import ApiError, ErrorCode
 
 D = TypeVar("D")
@@ -57,7 +57,7 @@ class ModernGroups(Generic[G, D]):
 
     def describe(self, group_ids: Iterable[str]) -> CoordinatorResult[list[D]]:
         ids = tuple(group_ids)
-        return CoordinatorResult([self._describe(group_id) for group_id in ids], waits_for_commit_of=ids)
+        return reply_to_read([self._describe(group_id) for group_id in ids], self._all_groups.select_unknown(ids))
 
     def _describe(self, group_id: str) -> D:
         if not group_id:

@@ -22,7 +22,7 @@ from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteRes
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from protocol.operations import ALL_OPERATIONS
-from tests.support.waiting import DEADLINE_S, NEVER_MS
+from tests.support.waiting import DEADLINE_S, NEVER_MS, until
 from tests.support.wire import WireClient
 from tests.unit.broker.mini_node import NODE_ID, MiniNode, connected, node_fixture, versions_of
 
@@ -256,6 +256,20 @@ async def test_an_empty_commit_is_answered_without_the_group(groups: WireClient)
 async def commit(groups: WireClient, offset: int = 9) -> None:
     request = OffsetCommitRequest(group_id=GROUP, topics=[commit_topic("t", 0, offset)])
     assert commit_codes(await groups.ask(request, 9, OffsetCommitResponse)) == {("t", 0): 0}
+
+
+async def test_only_the_committing_connection_waits_for_its_pending_commit(node: MiniNode, groups: WireClient) -> None:
+    await commit(groups, 9)
+    node.replicas.pause_high_watermarks()
+    request = OffsetFetchRequest(group_id=GROUP, topics=None)
+    groups.send(OffsetCommitRequest(group_id=GROUP, topics=[commit_topic("t", 0, 10)]), 9)
+    groups.send(request, 7)
+    await until(lambda: node.services.groups.runtime_counters.records_written == 2)
+    async with connected(node) as monitor:
+        assert (await monitor.ask(request, 7, OffsetFetchResponse)).topics[0].partitions[0].committed_offset == 9
+    node.replicas.resume_high_watermarks()
+    assert commit_codes(await groups.receive(OffsetCommitResponse, 9)) == {("t", 0): 0}
+    assert (await groups.receive(OffsetFetchResponse, 7)).topics[0].partitions[0].committed_offset == 10
 
 
 @pytest.mark.parametrize("version", range(1, 8))

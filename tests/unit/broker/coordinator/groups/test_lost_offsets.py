@@ -12,13 +12,14 @@ from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_stale_commits import create, delete, join
 
 
-async def lose_records(*topics, commits, offset=9, leader_epoch=-1, empty=(), ago_ms=0, **options):
+async def lose_records(*topics, commits, offset=9, leader_epoch=-1, empty=(), ago_ms=0, is_held=False, **options):
     """All three partitions of the topic t continue at offset 5."""
     bench = await started()
     member = join(bench, "t", *topics, **options)
     for index in range(commits):
         bench.commit({("t", index): offset}, *member, leader_epoch=leader_epoch)
     bench.empty_partitions.update(empty)
+    bench.log.is_held = is_held
     loss = Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms() - ago_ms)
     bench.losses.by_topic["t"], bench.losses.latest_ms = dict.fromkeys(range(3), (loss,)), loss.time_ms
     for listener in bench.losses.listeners:

@@ -126,11 +126,12 @@ async def test_empty_group_id_is_a_group() -> None:
 async def test_commit_waits_for_the_high_watermark() -> None:
     bench = await started()
     bench.log.is_held = True
-    commit, fetch = bench.commit({T0: 1}), bench.fetch()
+    commit, fetch = bench.commit({T0: 1}), bench.fetch(require_stable=True)
     elsewhere = bench.fetch(group_id="other")
     assert is_parked(commit) and is_parked(fetch)
     assert now(elsewhere).topics == []
     bench.log.advance(PARTITION)
+    await bench.run_tasks()
     assert now(commit).topics[0].partitions[0].error_code == 0
     assert now(fetch).topics[0].partitions[0].committed_offset == 1
 
@@ -138,9 +139,10 @@ async def test_commit_waits_for_the_high_watermark() -> None:
 async def test_commit_and_fetch_that_take_too_long() -> None:
     bench = await started()
     bench.log.is_held = True
-    commit, fetch = bench.commit({T0: 1}), bench.fetch()
-    old_fetch = bench.fetch({"t": [0]}, version=1)
+    commit, fetch = bench.commit({T0: 1}), bench.fetch(require_stable=True)
+    old_fetch = bench.fetch({"t": [0]}, version=1, require_stable=True)
     bench.time.pass_ms(5000)
+    await bench.run_tasks()
     assert now(commit).topics[0].partitions[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert now(fetch).error_code == ErrorCode.NOT_COORDINATOR
     partition = now(old_fetch).topics[0].partitions[0]
@@ -150,9 +152,10 @@ async def test_commit_and_fetch_that_take_too_long() -> None:
 async def test_commit_that_is_lost_with_leadership_never_succeeds() -> None:
     bench = await started()
     bench.log.is_held = True
-    commit, fetch = bench.commit({T0: 1}), bench.fetch()
+    commit, fetch = bench.commit({T0: 1}), bench.fetch(require_stable=True)
     bench.coordinator.on_resignation(0, 1)
     bench.log.advance(PARTITION)
+    await bench.run_tasks()
     assert now(commit).topics[0].partitions[0].error_code == ErrorCode.NOT_COORDINATOR
     assert now(fetch).error_code == ErrorCode.NOT_COORDINATOR
 

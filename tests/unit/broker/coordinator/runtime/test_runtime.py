@@ -75,6 +75,9 @@ class CountingShard:
         yield
         self.is_finished = True
 
+    def on_activated(self, progress):
+        pass
+
     def on_unloaded(self) -> None:
         self.is_unloaded = True
 
