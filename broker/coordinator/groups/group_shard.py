@@ -91,7 +91,7 @@ class GroupShard:
 
         self.topic_partition = topic_partition
         self.store = OffsetStore()
-        self._replicated = ReplicatedOffsets(self.store.committed)
+        self._replicated = ReplicatedOffsets()
         self._topics = topics
         self._end_offset = 0
         """The offset after the last record that was replayed."""
@@ -200,8 +200,8 @@ class GroupShard:
             offset,
         )
         if producer_id == NO_PRODUCER_ID:
-            if offset >= self._replicated.progress.high_watermark:
-                self._replicated.keep_replaced(group_id, key.topic, (key.partition,), offset)
+            if (replaced := self._replicated.find_room(offset)) is not None:
+                replaced[offset] = self.store.committed.get(group_id, key.topic, key.partition)
             self.store.committed.put(group_id, key.topic, key.partition, committed)
         else:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)

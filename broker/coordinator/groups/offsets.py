@@ -14,7 +14,8 @@ Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
-from typing import NamedTuple
+from operator import attrgetter
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -22,6 +23,7 @@ from protocol.ids import ZERO_UUID, Uuid
 from protocol.messages.offset_commit import OffsetCommitRequest
 
 NO_EXPIRY = -1
+_INDEX: Final = attrgetter("partition_index")
 
 
 class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
@@ -38,6 +40,10 @@ class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
     expire_timestamp_ms: int = NO_EXPIRY
     topic_id: Uuid = ZERO_UUID
     record_offset: int = -1
+
+
+Replaced: TypeAlias = dict[int, OffsetAndMetadata | None]
+"""Maps the log offset of a commit's record to the value that it has replaced, or to None if there was none."""
 
 
 class OffsetKey(NamedTuple):
@@ -71,8 +77,11 @@ class Offsets:
             self.count += 1
         partitions[partition] = offset
 
-    def put_commit(self, request: OffsetCommitRequest, now_ms: int, record_offset: int) -> None:
-        """Puts all offsets of a request, whose first record is at `record_offset` in the log.
+    def put_commit(
+        self, request: OffsetCommitRequest, now_ms: int, record_offset: int, replaced: Replaced | None
+    ) -> None:
+        """Puts all offsets of a request, whose first record is at `record_offset` in the log. Adds the previous values
+        to `replaced`.
 
         A call of `put` for each would make a commit of 12 offsets take over a tenth more instructions.
         """
@@ -83,6 +92,8 @@ class Offsets:
                 partitions = self.by_group[request.group_id][topic.name]
             except KeyError:
                 partitions = self.by_group.setdefault(request.group_id, {}).setdefault(topic.name, {})
+            if replaced is not None:
+                replaced.update(enumerate(map(partitions.get, map(_INDEX, topic.partitions)), record_offset))
             count_before, topic_id = len(partitions), topic.topic_id
             for each in topic.partitions:
                 partitions[each.partition_index] = OffsetAndMetadata(

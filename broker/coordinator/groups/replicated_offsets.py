@@ -13,12 +13,12 @@ Kafka's counterpart: the snapshots of TimelineHashMap.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
 from broker.coordinator.groups.new_partitions import START_OFFSET
-from broker.coordinator.groups.offsets import OffsetAndMetadata, Offsets, is_valid_for
+from broker.coordinator.groups.offsets import OffsetAndMetadata, Replaced, is_valid_for
 from broker.coordinator.runtime.shard import LogProgress
 from protocol.ids import Uuid
 
@@ -37,26 +37,27 @@ class _Loading:
 
 
 class ReplicatedOffsets:
-    def __init__(self, latest: Offsets) -> None:
+    def __init__(self) -> None:
         self.progress: LogProgress = _Loading()
-        self._latest = latest
-        self._newer: dict[int, OffsetAndMetadata | None] = {}
-        """Maps the log offset of a commit's record to the value that it has replaced, or to None if there was none."""
-        self._older: dict[int, OffsetAndMetadata | None] = {}
-        """The same for the records before `_older_end`. Dropping a whole mapping is cheaper than dropping entries."""
+        self._newer: Replaced = {}
+        self._older: Replaced = {}
+        """What the records before `_older_end` have replaced. It is dropped whole, which is cheaper than by entry."""
         self._older_end = 0
         self._waits_until: dict[str, int] = {}
         """Maps a group to the end of its last batch with a deletion or a marker."""
         self._waits_end = 0
 
-    def keep_replaced(self, group_id: str, topic: str, partitions: Iterable[int], record_offset: int) -> None:
-        """Keeps the present offsets of partitions, before the records from `record_offset` on replace them."""
-        if self._older_end <= self.progress.high_watermark:
-            self._older, self._newer, self._older_end = self._newer, {}, record_offset
+    def find_room(self, record_offset: int) -> Replaced | None:
+        """Returns where the commits from `record_offset` on must keep the values that they replace, if anywhere."""
+        high_watermark = self.progress.high_watermark
+        if record_offset < high_watermark:
+            return None
+        if self._older_end <= high_watermark:
+            self._older, self._older_end = self._newer, record_offset
+            self._newer = {}
         elif len(self._newer) >= REPLACED_MAX:
-            return
-        present = self._latest.by_group.get(group_id, {}).get(topic, {})
-        self._newer.update(enumerate(map(present.get, partitions), record_offset))
+            return None
+        return self._newer
 
     def on_deletion_or_marker(self, group_id: str) -> None:
         """Makes the group's readers wait for the batch that is being replayed."""
