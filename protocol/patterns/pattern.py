@@ -8,6 +8,7 @@ Counterparts: java.util.regex.Pattern, as ListTransactions uses it, and com.goog
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import Final, TypeAlias
 
 from protocol.patterns.java_syntax import JavaParser
@@ -52,16 +53,30 @@ class _Builder:
                     start = self.add(item, start)
                 return start
             case Choice(items):
-                end = self.state()
-                for item in items:
-                    begin = self.state()
-                    self.edges[start].append((None, begin))
-                    self.edges[self.add(item, begin)].append((None, end))
-                return end
+                return self._choice(items, start)
             case Repeat(item, low, high):
                 for _ in range(low):
                     start = self.add(item, self._after(start))
                 return self._endless(item, start) if high is None else self._optional(item, start, high - low)
+
+    def _choice(self, items: tuple[Node, ...], start: int) -> int:
+        """Adds alternatives, which share the states of a common prefix, as in a trie.
+
+        Otherwise `.*(name|name|...)` would follow one state for each of its names, at every character of the text.
+        """
+        end = self.state()
+        shared: dict[tuple[int, Chars], int] = {}
+        for item in items:
+            state = start
+            for part in item.items if isinstance(item, Sequence) else (item,):
+                if not isinstance(part, Chars):
+                    state = self.add(part, state)
+                    continue
+                if (state, part) not in shared:
+                    shared[state, part] = self.add(part, state)
+                state = shared[state, part]
+            self.edges[state].append((None, end))
+        return end
 
     def _after(self, start: int) -> int:
         state = self.state()
@@ -100,8 +115,26 @@ class Pattern:
         """
         self._is_final: dict[frozenset[int], bool] = {}
 
+    @property
+    def size(self) -> int:
+        """The number of NFA states."""
+        return len(self._edges)
+
     def fullmatch(self, text: str) -> bool:
         """Whether the pattern matches the whole text."""
+        steps = self.match_in_steps(text)
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                return bool(end.value)
+
+    def match_in_steps(self, text: str) -> Generator[int, None, bool]:
+        """Does the same as `fullmatch`, but yields amounts of work, so that the caller can pause.
+
+        One unit is a character of the text, or an NFA edge that is examined. A single character can take thousands.
+        """
+        yield len(text)
         states = self._begin
         known = self._known
         for char in text:
@@ -109,20 +142,17 @@ class Pattern:
             if after is None:
                 after = self._known_before.get((states, char))
                 if after is None:
-                    after = self._step(states, char)
+                    after = yield from self._step(states, char)
                 known = self._remember(states, char, after)
             if not after:
                 return False
             states = after
-        return self._accepts(states)
+        return (yield from self._accepts(states))
 
-    def _step(self, states: frozenset[int], char: str) -> frozenset[int]:
-        reached = {
-            target
-            for state in self._closure(states, char)
-            for condition, target in self._edges[state]
-            if isinstance(condition, Chars) and condition.has(char)
-        }
+    def _step(self, states: frozenset[int], char: str) -> Generator[int, None, frozenset[int]]:
+        edges = [edge for state in self._closure(states, char) for edge in self._edges[state]]
+        reached = {target for condition, target in edges if isinstance(condition, Chars) and condition.has(char)}
+        yield len(edges)
         if reached and _is_word(char):
             reached.add(self._after_word)
         return frozenset(reached)
@@ -133,13 +163,15 @@ class Pattern:
         self._known[states, char] = after
         return self._known
 
-    def _accepts(self, states: frozenset[int]) -> bool:
+    def _accepts(self, states: frozenset[int]) -> Generator[int, None, bool]:
         """Whether the text matches the pattern, given that the NFA is in `states` at the end of the text."""
         is_final = self._is_final.get(states)
         if is_final is None:
             if len(self._is_final) >= KNOWN_STEPS_MAX:
                 self._is_final.clear()
-            is_final = self._is_final[states] = self._end in self._closure(states, "")
+            closure = self._closure(states, "")
+            is_final = self._is_final[states] = self._end in closure
+            yield len(closure)
         return is_final
 
     def _closure(self, states: frozenset[int], char: str) -> set[int]:

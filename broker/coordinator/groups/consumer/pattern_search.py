@@ -1,6 +1,6 @@
 """Finds the topics that match the regular expressions in members' subscriptions.
 
-A search runs in the background, a few topic names at a time. It covers all expressions of a group, so that the group's
+A search runs in the background, in slices of equal work. It covers all expressions of a group, so that the group's
 members rebalance only once. It is repeated when there is a new expression, after topics are created, and periodically.
 A member's request starts the search, and topics that this member may not describe are left out. Counterparts:
 TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
@@ -9,8 +9,8 @@ TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping
-from itertools import islice
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
 from typing import Final, TypeAlias
 
 from broker.coordinator.groups.consumer import records
@@ -21,7 +21,6 @@ from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimerKey
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
-from protocol.patterns.pattern import Pattern
 from protocol.patterns.re2 import compile_re2
 from protocol.patterns.syntax import PatternError
 
@@ -30,7 +29,10 @@ logger = logging.getLogger(__name__)
 Hidden: TypeAlias = Callable[[Iterable[str]], frozenset[str]]
 """A function that takes topic names, and returns those that the request's sender is not allowed to describe."""
 
-MATCHES_PER_SLICE: Final = 200
+WORK_PER_SLICE: Final = 5000
+"""The length of a slice, in the units of `Pattern.match_in_steps`. It takes a few milliseconds with any pattern."""
+COMPILING_WORK: Final = 10
+"""The work of compiling a pattern, for each of its states."""
 REFRESH_MIN_MS: Final = 10_000
 """The minimum time between two searches for the topics that match a group's regular expressions.
 
@@ -128,25 +130,26 @@ class PatternSearches:
 class _Search:
     """One incremental scan that matches all topic names against a group's patterns."""
 
-    def __init__(self, texts: Iterable[str], names: Iterable[str], metadata_offset: int) -> None:
+    def __init__(self, texts: Iterable[str], names: Sequence[str], metadata_offset: int) -> None:
         self.metadata_offset = metadata_offset
-        self.found: dict[str, set[str]] = {}
-        self._patterns: dict[str, Pattern] = {}
-        for text in texts:
-            self.found[text] = set()
-            try:
-                self._patterns[text] = compile_re2(text)
-            except PatternError as error:  # Another release accepted this pattern.
-                logger.warning("nothing matches the pattern %r: %s", text, error)
-        self._names = iter(names)
-        self._names_at_once = max(1, MATCHES_PER_SLICE // max(1, len(self._patterns)))
+        self.found: dict[str, set[str]] = {text: set() for text in texts}
+        self._steps = self._match_all(names)
 
     def scan_next(self) -> bool:
-        """Matches the next few topic names against the regular expressions. Returns whether more names may remain."""
-        names = list(islice(self._names, self._names_at_once))
-        for text, pattern in self._patterns.items():
-            self.found[text].update(filter(pattern.fullmatch, names))
-        return len(names) == self._names_at_once
+        """Does the next slice of the work, which may end in the middle of a name. Returns whether more may remain."""
+        return any(work >= WORK_PER_SLICE for work in accumulate(self._steps))
+
+    def _match_all(self, names: Sequence[str]) -> Iterator[int]:
+        for text, found in self.found.items():
+            try:
+                pattern = compile_re2(text)
+            except PatternError as error:  # Another release accepted this pattern.
+                logger.warning("nothing matches the pattern %r: %s", text, error)
+                continue
+            yield pattern.size * COMPILING_WORK
+            for name in names:
+                if (yield from pattern.match_in_steps(name)):
+                    found.add(name)
 
 
 def _key(group_id: str) -> TimerKey:

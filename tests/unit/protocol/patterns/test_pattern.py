@@ -24,6 +24,8 @@ SAME = [
     "^a(b|$)",
     "(a|)(b|)c",
     "|a",
+    "ab|abc|a|ac*|ab+d|b",
+    "(ab|a(b|c)d|a$|abe?)*",
     "",
     "(a*)*b",
     "((a|b)*c|a)+",

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from broker.coordinator.groups.consumer import pattern_search
 from protocol.errors import ErrorCode
+from tests.support.work import counted_lines
 from tests.unit.broker.coordinator.groups.bench import Bench, now, started
 from tests.unit.broker.coordinator.groups.consumer.member import Member, described
 
@@ -88,3 +90,22 @@ async def test_an_invalid_pattern_is_refused() -> None:
     assert response.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
     assert response.error_message == ("SubscribedTopicRegex `t[` is not a valid regular expression: missing closing ].")
     assert await bench.list() == []
+
+
+async def test_a_slice_is_short_even_if_one_name_takes_long(monkeypatch) -> None:
+    scan_next, slices = pattern_search._Search.scan_next, []
+
+    def scan_counted(search):
+        with counted_lines("protocol.patterns") as lines:
+            has_more = scan_next(search)
+        slices.append(lines.total())
+        return has_more
+
+    monkeypatch.setattr(pattern_search._Search, "scan_next", scan_counted)
+    monkeypatch.setattr(pattern_search, "WORK_PER_SLICE", 200)
+    bench = await started()
+    bench.create_topic(name := "x" * 12)
+    member = Member(bench, "a", pattern="(.?){50}x{10}")
+    go_on(bench, member)
+    assert topics(member) == {name}
+    assert max(slices) < sum(slices) / 5
