@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Generator, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 from weakref import WeakKeyDictionary
 
 T = TypeVar("T")
@@ -112,6 +112,36 @@ async def compute_in_slices(steps: Generator[None, None, T], clock: Clock) -> T:
 
     await in_slices(keep_result(), clock)
     return results[0]
+
+
+def start_in_slices(steps: Generator[None, None, T], clock: Clock) -> T | Coroutine[Any, Any, Any]:
+    """Runs the first time slice of a generator at once, so that short work needs no task.
+
+    Returns the generator's result if that slice was enough, and otherwise the coroutine of `finish_in_slices`. The
+    clock is read after every step, so a step may take milliseconds.
+    """
+    end_s = clock.monotonic() + SLICE_S
+    try:
+        next(steps)
+        while clock.monotonic() < end_s:
+            next(steps)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    return finish_in_slices(steps, clock)
+
+
+async def finish_in_slices(steps: Generator[None, None, Any], clock: Clock) -> Any:
+    """Runs the rest of a generator in time slices, and returns its result. A result that is a coroutine is awaited."""
+    slicer = TimeSlicer(clock)
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            result = end.value
+            break
+        await slicer.pause()
+    return await result if asyncio.iscoroutine(result) else result
 
 
 class TimeSlicer:

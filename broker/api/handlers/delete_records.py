@@ -11,13 +11,13 @@ to a minute before it writes the new start offset to its checkpoint file.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterator
+from typing import Any, Final
 
-from broker.api.handlers.context import HandlerResult, RequestContext
+from broker.api.handlers.context import HandlerResult, HandlerSteps, RequestContext
+from broker.api.handlers.partition_waits import PartitionWaits
 from broker.environment.deferred import then
-from broker.environment.time_slicing import group_by
-from broker.replication.leader.delayed import DelayedProduce
+from broker.environment.time_slicing import finish_in_slices, start_in_slices
 from broker.replication.replica import Replica
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode, StorageError
@@ -42,7 +42,11 @@ class _Deletion:
 
 
 def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerResult:
-    response = DeleteRecordsResponse()
+    return start_in_slices(_delete_all(request, context), context.node.clock)
+
+
+def _delete_all(request: DeleteRecordsRequest, context: RequestContext) -> HandlerSteps:
+    response, followers = DeleteRecordsResponse(), PartitionWaits()
     deletions: list[_Deletion] = []
     busy: list[asyncio.Future[None]] = []
     requested = _requested_offsets(request)
@@ -51,6 +55,7 @@ def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerRes
         result = DeleteRecordsResponse.DeleteRecordsTopicResult(name=topic)
         response.topics.append(result)
         for partition, offset in offsets.items():
+            yield
             entry = PartitionResult(partition_index=partition, low_watermark=NO_LOW_WATERMARK)
             result.partitions.append(entry)
             try:
@@ -62,11 +67,10 @@ def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerRes
                 continue
             deletion = _Deletion(replica, entry)
             deletions.append(deletion)
-            if (waiting := _delete_when_idle(deletion, offset)) is not None:
+            if (waiting := _delete_when_idle(deletion, offset, followers)) is not None:
                 busy.append(waiting)
-    if busy:
-        return _finish_later(busy, deletions, request.timeout_ms, response, context)
-    return _finish(deletions, request.timeout_ms, response, context)
+    finishing = _finish(deletions, followers, request.timeout_ms, response, context)
+    return _finish_later(busy, finishing, context) if busy else (yield from finishing)
 
 
 def _requested_offsets(request: DeleteRecordsRequest) -> dict[str, dict[int, int]]:
@@ -94,18 +98,18 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
     return replica
 
 
-def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] | None:
+def _delete_when_idle(deletion: _Deletion, offset: int, followers: PartitionWaits) -> asyncio.Future[None] | None:
     """Advances the partition's log start offset as soon as no write to the log is in progress.
 
     Returns None if the offset was advanced at once. Returns a future if a write to a slow disk has to finish first.
     """
     if not deletion.replica.is_writing:
-        _delete(deletion, offset)
+        _delete(deletion, offset, followers)
         return None
     done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def delete() -> None:
-        _delete(deletion, offset)
+        _delete(deletion, offset, followers)
         if not done.done():
             done.set_result(None)
 
@@ -113,7 +117,7 @@ def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] 
     return done
 
 
-def _delete(deletion: _Deletion, offset: int) -> None:
+def _delete(deletion: _Deletion, offset: int, followers: PartitionWaits) -> None:
     replica, response = deletion.replica, deletion.result
     try:
         if replica.is_stopped:
@@ -122,6 +126,8 @@ def _delete(deletion: _Deletion, offset: int) -> None:
         deletion.offset = replica.delete_records(offset)
         deletion.has_advanced = deletion.offset > before
         response.low_watermark = replica.low_watermark
+        if response.low_watermark < deletion.offset:
+            followers.wait_for(replica.low_watermark_waiters, deletion.offset, _set_outcome(deletion))
     except ApiError as error:
         response.error_code = error.code
     except StorageError as error:
@@ -129,43 +135,38 @@ def _delete(deletion: _Deletion, offset: int) -> None:
         response.error_code = ErrorCode.KAFKA_STORAGE_ERROR
 
 
-async def _finish_later(
-    busy: list[asyncio.Future[None]],
-    deletions: list[_Deletion],
-    timeout_ms: int,
-    response: DeleteRecordsResponse,
-    context: RequestContext,
-) -> HandlerResult:
+async def _finish_later(busy: list[asyncio.Future[None]], finishing: HandlerSteps, context: RequestContext) -> Any:
     await asyncio.gather(*busy)
-    return _finish(deletions, timeout_ms, response, context)
+    return await finish_in_slices(finishing, context.node.clock)
 
 
 def _finish(
-    deletions: list[_Deletion], timeout_ms: int, response: DeleteRecordsResponse, context: RequestContext
-) -> HandlerResult:
+    deletions: list[_Deletion],
+    followers: PartitionWaits,
+    timeout_ms: int,
+    response: DeleteRecordsResponse,
+    context: RequestContext,
+) -> HandlerSteps:
     """Responds once this broker has written the new log start offsets to disk, and all other live replicas have
     them.
     """
     made = [deletion for deletion in deletions if deletion.offset is not None]
     if not made:
         return response
-    _audit(made, context)
-    waits: list[asyncio.Future[None]] = [
-        context.node.replicas.checkpoints.write(log_dir, logs)
-        for log_dir, logs in group_by((deletion.replica.log for deletion in made), lambda log: log.log_dir).items()
-    ]
-    delayed: DelayedProduce | None = None
+    yield from _audit(made, context)
+    replicas = context.node.replicas
+    log_dirs: dict[str, None] = {}
     for deletion in made:
-        assert deletion.offset is not None
-        if deletion.result.low_watermark < deletion.offset:
-            if delayed is None:
-                delayed = DelayedProduce(asyncio.get_running_loop(), timeout_ms / 1000)
-                waits.append(delayed.future)
-            delayed.wait_for(deletion.replica.low_watermark_waiters, deletion.offset, _set_outcome(deletion))
+        replicas.directories.note(deletion.replica.log)
+        log_dirs[deletion.replica.log.log_dir] = None
+        yield
+    waits = [replicas.checkpoints.write(log_dir) for log_dir in log_dirs]
+    if (adopted := followers.start(timeout_ms)) is not None:
+        waits.append(adopted)
     return then(asyncio.gather(*waits), lambda _: _check_response(made, response, context))
 
 
-def _audit(made: list[_Deletion], context: RequestContext) -> None:
+def _audit(made: list[_Deletion], context: RequestContext) -> Iterator[None]:
     """Writes the deletions to the audit log, without waiting for the followers.
 
     The leader has already deleted the records. So they must be logged as deleted even if the wait for the followers
@@ -178,6 +179,7 @@ def _audit(made: list[_Deletion], context: RequestContext) -> None:
             by_topic.setdefault(topic, {})[partition] = each.offset
     for topic, offsets in by_topic.items():
         context.node.record_deletions.add(context.origin, topic, offsets)
+        yield
 
 
 def _set_outcome(deletion: _Deletion) -> Callable[[ErrorCode], None]:

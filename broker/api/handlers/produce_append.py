@@ -13,7 +13,6 @@ from broker.coordinator.transactions.transaction_verification import SupportedOp
 from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import OffsetQueue
 from broker.replication.replica import ACKS_ALL, Replica
-from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.produce import ProduceResponse
 from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MAGIC_POSITION
@@ -69,7 +68,7 @@ def has_transaction(records: Any) -> bool:
 
 
 class PartitionAppend:
-    __slots__ = ("batch", "guard", "leader_epoch", "records", "replica", "response", "wait_offset", "wait_queue")
+    __slots__ = ("batch", "guard", "records", "replica", "response", "wait_offset", "wait_queue")
 
     def __init__(self, response: PartitionResponse, replica: Replica, records: memoryview) -> None:
         self.response = response
@@ -77,10 +76,6 @@ class PartitionAppend:
         self.records = records
         self.batch: ValidatedAppend | None = None
         """The validated records; None before validation and after a rejection."""
-        self.leader_epoch = NO_EPOCH
-        """The leader epoch in which the batch was appended. It is needed only if the Produce response has to wait, for
-        example for replication, and may be unset otherwise.
-        """
         self.guard: VerificationGuard | None = None
         """A token that is passed to the log with the append. It proves that the transaction coordinator has confirmed
         that this partition is part of the transaction.
@@ -137,8 +132,6 @@ class PartitionAppend:
         if isinstance(info, asyncio.Future):
             return info
         self.appended(info, acks)
-        if self.wait_queue is not None:
-            self.leader_epoch = self.replica.state.leader_epoch
         return None
 
     def appended(self, info: AppendInfo, acks: int) -> None:
