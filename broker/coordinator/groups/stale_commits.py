@@ -111,7 +111,7 @@ class StaleCommits:
         whose deletion this broker has seen.
         """
         for group in list(self._classic.groups.values()):
-            if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
+            if missing := {name for name in group.subscribed_topics or () if self._topics.id_of(name) is None}:
                 self._note(group, group.generation_id, group.find_assigned() or (), missing)
             yield
 
@@ -129,7 +129,9 @@ class StaleCommits:
     def _note(
         self, group: ClassicGroup | ConsumerGroup, epoch: int, used: Collection[str], names: Collection[str]
     ) -> None:
-        deleted = [name for name in names if name in used]
+        # Either may have thousands of names, and this runs for every group.
+        fewer, more = (used, names) if len(used) < len(names) else (names, used)
+        deleted = sorted(name for name in fewer if name in more)
         if group.is_empty or not deleted:
             return
         known = self._find_deletions(group) or _Deletions(group)

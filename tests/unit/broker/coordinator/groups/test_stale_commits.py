@@ -5,8 +5,10 @@ import pytest
 from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
 from broker.coordinator.groups.stale_commits import DEFAULT_START_MS
 from protocol.errors import ErrorCode
+from protocol.ids import Uuid
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
+from tests.support.work import counted_lines
 from tests.unit.broker.coordinator.groups.bench import DELAY_MS, PARTITION, T0, U0, consumer, now, started, subscription
 from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_deleted_topics import create_again, id_of
@@ -410,3 +412,15 @@ async def test_a_committed_reset_stores_the_start_only_for_a_group_that_commits_
     assert bench.offsets() == {T0: stored}
     join(bench, "t", member_id=member[0])
     assert fetch_first_offsets(bench) == [0, -1]
+
+
+async def test_deleting_more_topics_adds_no_work_for_each_group():
+    bench = await started()
+    join(bench, "t", "u")
+
+    def count_lines(count):
+        with counted_lines("broker.coordinator.groups.stale_commits") as lines:
+            bench.coordinator.on_topics_deleted([(f"other{n}", Uuid(n.to_bytes(16))) for n in range(count)])
+        return lines.total()
+
+    assert count_lines(500) == count_lines(5) > 0
