@@ -1,0 +1,183 @@
+"""How long the largest requests keep a node from serving its other clients: `python -m bench.long_requests`.
+
+One node has 5,000 topics of two partitions, and 5,000 groups, of which a fifth have a member. Each row is the longest
+iteration of the node's event loop, in CPU time, during one request and the work that follows it. The row also names the
+functions in which that iteration spent its time. The exit status is 1 if a row exceeds 100 ms.
+"""
+
+from __future__ import annotations
+
+import argparse
+import random
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from string import ascii_lowercase
+from typing import Any, Final
+
+from bench.backup import WatchedNode, report, running
+from bench.watched_turns import FILE, TOLD_S
+from broker.environment.error_counts import ErrorCounts, error_counting
+from broker.environment.time_slicing import slices
+from protocol.apis import response_class
+from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from protocol.messages.create_topics import CreateTopicsRequest
+from protocol.messages.delete_records import DeleteRecordsRequest
+from protocol.messages.delete_topics import DeleteTopicsRequest
+from protocol.messages.find_coordinator import FindCoordinatorRequest
+from protocol.messages.list_groups import ListGroupsRequest
+from protocol.messages.list_offsets import ListOffsetsRequest
+from protocol.messages.offset_commit import OffsetCommitRequest
+from protocol.messages.produce import ProduceRequest
+from protocol.records.builder import build_batch
+from protocol.records.compression import CompressionType
+from protocol.records.record import Record
+from protocol.schema import Message
+from tests.support.waiting import DEADLINE_MS, NEVER_MS, poll
+from tests.support.wire import api_key, ask
+
+LIMIT_MS: Final = 100
+TOPICS: Final = 5000
+PARTITIONS: Final = 2
+COMPRESSED_PARTITIONS: Final = 100
+DECOMPRESSED_BYTES: Final = 3_900_000
+"""Just below the size from which a single batch is validated on a thread."""
+TOPICS_PER_GROUP: Final = 5
+SETTLE_S: Final = 2.0
+PROPERTIES: Final = {
+    "offsets.topic.num.partitions": "50",
+    "group.consumer.max.session.timeout.ms": str(NEVER_MS),
+    "group.consumer.session.timeout.ms": str(NEVER_MS),
+}
+
+
+class Requests:
+    """Sends the benchmark's requests, and fails if a response has an error."""
+
+    def __init__(self, bootstrap: str) -> None:
+        self._bootstrap = bootstrap
+
+    def send(self, request: Message, version: int) -> Any:
+        response = ask(self._bootstrap, request, version, response_class(api_key(request)))
+        assert not (errors := _find_errors(response)), f"{type(request).__name__} failed with the codes {errors}"
+        return response
+
+    def send_until_ready(self, request: Message, version: int) -> None:
+        send = partial(ask, self._bootstrap, request, version, response_class(api_key(request)))
+        poll(lambda: _find_errors(send()), lambda errors: not errors, type(request).__name__, pause_s=0.5)
+
+    def create_topics(self, names: Sequence[str], partitions: int) -> None:
+        topic = partial(CreateTopicsRequest.CreatableTopic, num_partitions=partitions, replication_factor=1)
+        ends = [ListOffsetsRequest.ListOffsetsPartition(partition_index=n, timestamp=-1) for n in range(partitions)]
+        for some in slices(names, 1000):
+            self.send(CreateTopicsRequest(topics=[topic(name=name) for name in some], timeout_ms=DEADLINE_MS), 7)
+            topics = [ListOffsetsRequest.ListOffsetsTopic(name=name, partitions=ends) for name in some]
+            self.send_until_ready(ListOffsetsRequest(replica_id=-1, topics=topics), 7)
+
+    def create_groups(self, subscriptions: Sequence[list[str]]) -> None:
+        self.send_until_ready(FindCoordinatorRequest(key="any"), 3)
+        self.send_until_ready(ListGroupsRequest(), 4)
+        offsets = [OffsetCommitRequest.OffsetCommitRequestPartition(partition_index=n) for n in range(PARTITIONS)]
+        for number, names in enumerate(subscriptions):
+            topics = [OffsetCommitRequest.OffsetCommitRequestTopic(name=name, partitions=offsets) for name in names]
+            self.send(OffsetCommitRequest(group_id=f"app-{number}", topics=topics), 8)
+            if number % 5 == 0:
+                self._join(f"app-{number}", subscribed_topic_names=names)
+
+    def _join(self, group: str, **subscription: Any) -> Any:
+        join = partial(ConsumerGroupHeartbeatRequest, rebalance_timeout_ms=NEVER_MS, topic_partitions=[])
+        return self.send(join(group_id=group, member_id="member", **subscription), 1)
+
+    def subscribe(self, pattern: str, matches: int) -> None:
+        epoch = self._join("sink", subscribed_topic_regex=pattern).member_epoch
+
+        def count_assigned() -> int:
+            nonlocal epoch
+            request = ConsumerGroupHeartbeatRequest(group_id="sink", member_id="member", member_epoch=epoch)
+            response = self.send(request, 1)
+            epoch = response.member_epoch
+            return len(response.assignment.topic_partitions) if response.assignment else 0
+
+        poll(count_assigned, lambda count: count == matches, "the pattern's topics are assigned", pause_s=0.1)
+
+    def produce(self, names: Sequence[str], partitions: int, value: bytes, compression: int = 0) -> None:
+        batch = build_batch([Record(0, time.time_ns() // 1_000_000, None, value)], compression=compression)
+        data = [ProduceRequest.PartitionProduceData(index=n, records=batch) for n in range(partitions)]
+        topics = [ProduceRequest.TopicProduceData(name=name, partition_data=data) for name in names]
+        self.send(ProduceRequest(acks=-1, timeout_ms=DEADLINE_MS, topic_data=topics), 7)
+
+    def delete_records(self, names: Sequence[str]) -> None:
+        ends = [DeleteRecordsRequest.DeleteRecordsPartition(partition_index=n, offset=-1) for n in range(PARTITIONS)]
+        topics = [DeleteRecordsRequest.DeleteRecordsTopic(name=name, partitions=ends) for name in names]
+        self.send(DeleteRecordsRequest(topics=topics, timeout_ms=DEADLINE_MS), 2)
+
+
+def _find_errors(response: Message) -> list[int]:
+    counts: ErrorCounts = defaultdict(int)
+    error_counting(type(response))(response, counts)
+    return [code for code, count in counts.items() if code and count]
+
+
+def prepare_rows(requests: Requests, scale: float) -> Iterator[tuple[str, Callable[[], object]]]:
+    """Creates the topics and groups, and yields each row's name and request."""
+    chance = random.Random(1)
+    tables = ["".join(chance.choices(ascii_lowercase, k=13)) for _ in range(round(TOPICS * scale))]
+    names = [f"db{number % 20}.{table}" for number, table in enumerate(tables)]
+    listed, compressed = tables[::5], round(COMPRESSED_PARTITIONS * scale)
+    requests.create_topics(names, PARTITIONS)
+    requests.create_topics(["logs"], compressed)
+    requests.produce(["logs"], 1, b"value")  # A node's first Produce request only loads the fast path.
+    requests.create_groups([chance.sample(names, TOPICS_PER_GROUP) for _ in names])
+    yield (
+        f"a subscription .*(name|name|...) of {len(listed):,} names",
+        partial(requests.subscribe, f".*({'|'.join(listed)})", len(listed)),
+    )
+    yield (
+        f"Produce of gzip batches of 3.9 MB to {compressed:,} partitions",
+        partial(requests.produce, ["logs"], compressed, bytes(DECOMPRESSED_BYTES), CompressionType.GZIP),
+    )
+    for which in ("first", "second"):
+        yield (
+            f"the {which} Produce to {len(names) * PARTITIONS:,} partitions",
+            partial(requests.produce, names, PARTITIONS, b"value"),
+        )
+    yield f"DeleteRecords for {len(names):,} topics", partial(requests.delete_records, names)
+    yield (
+        f"DeleteTopics for {len(names):,} topics, beside as many groups",
+        partial(requests.send, DeleteTopicsRequest(topic_names=names, timeout_ms=DEADLINE_MS), 5),
+    )
+
+
+def measure(directory: Path, scale: float, is_durable: bool, settle_s: float = SETTLE_S) -> dict[str, float]:
+    """Prints each row, and returns its longest iteration in milliseconds."""
+    turns, longest_ms = directory / "turns", {}
+    properties = PROPERTIES | ({"log.flush.interval.messages": "1"} if is_durable else {})
+    with running(WatchedNode(directory / "node", properties), {FILE: str(turns)}) as node:
+        for name, send in prepare_rows(Requests(node.bootstrap), scale):
+            time.sleep(settle_s)
+            turns.write_text("")
+            begun_s = time.monotonic()
+            send()
+            took_s = time.monotonic() - begun_s
+            time.sleep(settle_s)
+            noted = [line.split(" ", 2) for line in turns.read_text().splitlines()]
+            longest_ms[name], functions = max(((float(ms), at) for _, ms, at in noted), default=(TOLD_S * 1000, ""))
+            report(f"{longest_ms[name]:6.0f} ms  {name}, done in {took_s:.1f} s\n           {functions}")
+    return longest_ms
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m bench.long_requests", description=__doc__)
+    parser.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of topics and groups")
+    parser.add_argument("--durable", action="store_true", help="the node syncs every write")
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory() as directory:
+        return int(max(measure(Path(directory), options.scale, options.durable).values()) > LIMIT_MS)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
