@@ -10,6 +10,8 @@ import time
 from argparse import ArgumentTypeError
 from typing import Final
 
+from common.digits import is_digits
+
 _SIZES: Final = ("bytes", "KB", "MB", "GB", "TB")
 _SIZE: Final = re.compile(r"(\d+(?:\.\d+)?)\s*(?:([kmgt])(i?))?b?(?:/s)?", re.ASCII | re.IGNORECASE)
 _DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d|w)", re.ASCII | re.IGNORECASE)
@@ -64,7 +66,7 @@ def duration_text(seconds: object) -> str:
 def parse_size(text: str) -> int:
     """Returns a number of bytes, from a text such as 1500, 10MB, 1.5GB or 64MiB."""
     found = _SIZE.fullmatch(text.strip())
-    if found is None:
+    if found is None or not is_digits(found[1].replace(".", "")):
         raise ArgumentTypeError(f"{text!r} is not a size: write it as 1500, 10MB or 64MiB")
     number, unit, binary = found.groups()
     whole, _, fraction = number.partition(".")
@@ -80,7 +82,7 @@ def parse_duration(text: str) -> float:
     found = _DURATION.fullmatch(text.strip())
     if found is None:
         raise ArgumentTypeError(f"{text!r} is not a duration: write it as 90s, 15m, 2h or 7d")
-    return float(found[1]) * _SECONDS[found[2].lower()]
+    return min(float(found[1]) * _SECONDS[found[2].lower()], LONG_MAX)  # Infinity cannot be rounded.
 
 
 def parse_timestamp(text: str) -> int:
@@ -91,7 +93,7 @@ def parse_timestamp(text: str) -> int:
     from datetime import datetime
 
     text = text.strip()
-    if text[:1] == "@" and text[1:].isdecimal() and text.isascii():
+    if text[:1] == "@" and is_digits(text[1:]) and text.isascii():
         return min(int(text[1:]), LONG_MAX)
     if _DURATION.fullmatch(text):
         return max(round((time.time() - parse_duration(text)) * 1000), 0)

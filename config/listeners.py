@@ -13,14 +13,15 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from common.digits import DIGITS
 from config.definition import ConfigError, problem_with_separators
 
 SECURITY_PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 ANY_ADDRESS = "0.0.0.0"
 MAX_PORT = 65535
 
-_ENDPOINT = re.compile(r"(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)", re.ASCII)
-_HOST_PORT = re.compile(r"(?:.*?://)?\[?([0-9a-zA-Z\-%._:]*)\]?:([0-9]+)", re.ASCII)
+_ENDPOINT = re.compile(rf"(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?{DIGITS})", re.ASCII)
+_HOST_PORT = re.compile(rf"(?:.*?://)?\[?([0-9a-zA-Z\-%._:]*)\]?:({DIGITS})", re.ASCII)
 _WITHOUT_COMMA = re.compile(r":[^:;,\s]+[;\s]+[^:;,\s]+:")
 _HOST = re.compile(r"[0-9a-zA-Z\-%._:]+", re.ASCII)
 

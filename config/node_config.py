@@ -13,6 +13,7 @@ import os.path
 from collections.abc import Collection, Mapping
 from functools import cache
 
+from common.digits import is_digits
 from common.escaping import find_escaped
 from config import tiered_storage
 from config.attributes import BrokerAttributes
@@ -313,7 +314,7 @@ def _make_synonym(original: dict[str, str], name: str, older: str) -> None:
 def _parse_counts(key: str, text: str) -> dict[str, int]:
     counts: dict[str, int] = {}
     for host, count in parse_map(key, text).items():
-        if not count.isdecimal():
+        if not is_digits(count):
             raise ConfigError(f"{key} = {host}:{count}: must be a list of HOST:COUNT pairs")
         counts[host] = int(count)
     return counts

@@ -175,12 +175,19 @@ def error_code(code: int) -> ErrorCode:
         return ErrorCode.UNKNOWN_SERVER_ERROR
 
 
+MESSAGE_LENGTH_MAX = 8000
+"""A message may quote a client's text, but must fit into the 32,767 bytes of a string in a response."""
+
+
 class ApiError(Exception):
     """An expected error in a request. The response carries `code`. It also carries `message`, if the response has an
     error message field.
     """
 
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:
+        if message is not None and len(message) > MESSAGE_LENGTH_MAX:
+            # The start names the value, and the end says what is wrong with it.
+            message = f"{message[: MESSAGE_LENGTH_MAX // 2]}...{message[-MESSAGE_LENGTH_MAX // 2 :]}"
         super().__init__(code, message)
         self.code = code
         self.message = message

@@ -19,6 +19,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from common.digits import is_digits
+
 LEADER_RATE: Final = "leader.replication.throttled.rate"
 FOLLOWER_RATE: Final = "follower.replication.throttled.rate"
 RATES: Final = (LEADER_RATE, FOLLOWER_RATE)
@@ -56,4 +58,4 @@ class ThrottledReplicas(NamedTuple):
         rates (`KEEPS_RATES`). The result is empty if the lists are wildcards.
         """
         named = (pair.partition(":")[2] for pair in (self.leaders | self.followers) - {MARK})
-        return {int(broker) for broker in named if broker.isdecimal() and KEEPS_RATES + broker not in self.leaders}
+        return {int(broker) for broker in named if is_digits(broker) and KEEPS_RATES + broker not in self.leaders}

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 
 from broker.controller.view import EffectiveConfig
 from broker.metadata.image import ConfigResource, ConfigResourceType
+from common.digits import is_digits
 from config.broker_changes import DYNAMIC_ONLY_BROKER_KEYS, check_key
 from config.client_metrics import IntervalError, check_client_metrics
 from config.definition import ConfigError, ConfigKey, Type, UnknownKeyError, format_value
@@ -171,7 +172,7 @@ def _validate(
         case ConfigResourceType.TOPIC:
             layers.check_topic(config, old_config)
         case ConfigResourceType.BROKER:
-            if resource.name and not resource.name.isdecimal():
+            if resource.name and not is_digits(resource.name):
                 raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is not a node id.")
             _check_broker(config, old_config, is_cluster_default=not resource.name)
         case ConfigResourceType.GROUP:

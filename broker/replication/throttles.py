@@ -23,6 +23,7 @@ from broker.environment.samples import WindowedSum
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
+from common.digits import is_digits
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from protocol.ids import TopicPartition
@@ -154,4 +155,6 @@ def throttled_partitions(text: str, broker_id: int) -> frozenset[int] | None:
     if text == "*":
         return ALL
     pairs = (entry.strip().split(":") for entry in text.split(","))
-    return frozenset(int(partition) for partition, broker in pairs if int(broker) == broker_id)
+    # Apache Kafka and earlier releases store numbers of any length.
+    numbers = (map(int, pair) for pair in pairs if all(map(is_digits, pair)))
+    return frozenset(partition for partition, broker in numbers if broker == broker_id)

@@ -19,6 +19,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeGuard
 
 from broker.security.mechanisms import AuthenticationPendingError, Identity, InvalidTokenError
+from common.digits import is_digits
 from credentials.allowed_resources import check_url, reader
 from credentials.errors import CredentialsError
 from credentials.issuers import issuer_context
@@ -201,7 +202,7 @@ class UnsignedTokens:
         self._scope_claim = options.get("unsecuredValidatorScopeClaimName", "").strip() or "scope"
         self._required_scope = options.get("unsecuredValidatorRequiredScope", "").split()
         skew = options.get("unsecuredValidatorAllowableClockSkewMs", "").strip() or "0"
-        if not skew.isdecimal():
+        if not is_digits(skew):
             raise CredentialsError("unsecuredValidatorAllowableClockSkewMs must be a number that is not negative")
         self._skew_ms = int(skew)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, Protocol
 
+from common.digits import is_digits
 from credentials.outgoing import OVER_TLS, PLAINTEXT, read_file
 from protocol.acls import ANONYMOUS
 
@@ -57,7 +58,7 @@ class ListenerSecurity:
         self._sasl = sasl
         self.is_over_tls = protocol in OVER_TLS
         size = (properties or {}).get("sasl.server.max.receive.size", "")
-        self.unauthenticated_bytes_max = int(size) if size.strip().isdecimal() else UNAUTHENTICATED_BYTES_MAX
+        self.unauthenticated_bytes_max = int(size) if is_digits(size.strip()) else UNAUTHENTICATED_BYTES_MAX
         self._read = read
         self._now_ms = now_ms
         self._tls_state = self.prepared(properties or {})

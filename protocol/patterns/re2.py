@@ -12,6 +12,7 @@ import unicodedata
 from string import ascii_lowercase
 from typing import Final
 
+from common.digits import is_digits
 from protocol.patterns.pattern import Pattern
 from protocol.patterns.syntax import (
     ALPHA,
@@ -39,6 +40,7 @@ The limit is this high because some subscriptions list all their topics, separat
 REPEAT_MAX: Final = 1000
 
 _REPETITION: Final = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]*)(,(0|[1-9][0-9]*)?)?\})\??")
+_WORD: Final = re.compile(r"[A-Za-z0-9_-]+")
 _NAME: Final = re.compile(r"\(\?P?<([A-Za-z0-9_]+)>")
 _FLAGS: Final = re.compile(r"\(\?([imsU]*)(?:-([imsU]+))?([:)])")
 _PROPERTY: Final = re.compile(r"\\[pP](?:\{(\^?)([^}]*)\}|([^{]))", re.DOTALL)
@@ -118,6 +120,8 @@ class _Parser(Reader):
         return Sequence(tuple(items))
 
     def _atoms(self) -> list[Node]:
+        if word := self._take_match(_WORD):
+            return [self._one(char) for char in word[0]]
         for text, anchor in _ANCHORS.items():
             if self._take_if(text):
                 return [anchor]
@@ -246,6 +250,8 @@ class _Parser(Reader):
 def _counts(repetition: re.Match[str]) -> tuple[int, int | None]:
     if repetition[1]:
         return int(repetition[1] == "+"), 1 if repetition[1] == "?" else None
+    if not all(map(is_digits, filter(None, repetition.group(2, 4)))):
+        raise PatternError("invalid repeat count")
     low = int(repetition[2])
     high = int(repetition[4]) if repetition[4] else None if repetition[3] else low
     if max(low, high or 0) > REPEAT_MAX or (high is not None and high < low):

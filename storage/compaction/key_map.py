@@ -71,7 +71,7 @@ class KeyMap:
         """
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
-        size_max = min(max(int(self._slots_allowed * load_factor), 1), slots - 1)
+        size_max = int(min(slots - 1, max(1, self._slots_allowed * load_factor)))  # The factor may be infinite.
         """The number of keys at which the map is full. One slot always stays empty, so that every search ends."""
         self._make_table(slots, size_max)
 

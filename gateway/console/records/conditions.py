@@ -19,6 +19,7 @@ import msgspec
 from admin.json_escapes import escape_pattern
 from client.errors import ClientError
 from client.schemas.decoder import without_branch_names
+from common.digits import is_digits
 from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, Path, parse_path, parse_string, values_at
 from gateway.console.records.matchers import Matcher
 
@@ -39,7 +40,7 @@ _JSON_TOKEN: Final = re.compile(rf"{STRING}|[][{{}}]")
 _BARE: Final = re.compile(r"(?:(?!&&|\|\|).)*", re.DOTALL)
 _BARE_IN_PARENTHESES: Final = re.compile(r"(?:(?!&&|\|\|)[^)])*")
 _AMBIGUOUS: Final = re.compile(r"""^[=<>!~*"'(]|\*$|[\s&|,;].*[=<>]|\s(?:and|or|&|\|)(?:\s|$)""", re.I | re.DOTALL)
-_TYPED_NUMBER: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,9})?", re.ASCII)
+_TYPED_NUMBER: Final = re.compile(r"[+-]?(?:\d++\.?\d*|\.\d+)(?:[eE][+-]?\d{1,9})?", re.ASCII)
 _EXACT: Final = msgspec.json.Decoder(float_hook=Decimal)
 _CANONICAL: Final = msgspec.json.Encoder(decimal_format="number", order="sorted")
 
@@ -63,7 +64,7 @@ class Condition:
         self._wanted, self._is_negated, self._order = wanted, sign == "!=", _ORDERS.get(sign)
         self._number: Decimal | int | None = None
         if not is_quoted and _TYPED_NUMBER.fullmatch(wanted):
-            self._number = int(wanted) if wanted.isdecimal() else Decimal(wanted)
+            self._number = int(wanted) if is_digits(wanted) else Decimal(wanted)
         if self._order is not None and self._number is None:
             raise ClientError(f"{wanted!r} is not a number, and {sign} compares numbers")
         self._takes_strings = self._number is not None and bool(self._order or NUMBER.fullmatch(wanted))

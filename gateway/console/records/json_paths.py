@@ -10,6 +10,7 @@ import msgspec
 
 from client.errors import ClientError
 from client.schemas.decoder import without_branch_names
+from common.digits import is_digits
 
 Path: TypeAlias = tuple[str | None, ...]
 """A parsed JSON path, as a tuple of field names and array indexes. None is `[*]`, which selects all elements."""
@@ -98,5 +99,5 @@ def _children(value: Any, step: str | None) -> Iterator[Any]:
     elif isinstance(value, list):
         if step is None:
             yield from value
-        elif step.isdecimal() and int(step) < len(value):
+        elif is_digits(step) and int(step) < len(value):
             yield value[int(step)]

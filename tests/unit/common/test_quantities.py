@@ -79,3 +79,12 @@ def test_a_bare_duration_means_that_long_ago() -> None:
 def test_an_invalid_quantity_is_reported_with_the_valid_forms(read: Callable[[str], float], text: str) -> None:
     with pytest.raises(ArgumentTypeError, match=r"write it as|is more than"):
         read(text)
+
+
+def test_thousands_of_digits_are_refused_or_mean_the_earliest_time() -> None:
+    digits = "9" * 5000
+    with pytest.raises(ArgumentTypeError, match="is not a size"):
+        parse_size(digits)
+    with pytest.raises(ArgumentTypeError, match="is not a time"):
+        parse_timestamp(f"@{digits}")
+    assert parse_timestamp(f"{digits}d") == 0

@@ -1,8 +1,10 @@
+from contextlib import suppress
+
 import pytest
 
 from config.definition import ConfigError, UnknownKeyError
 from config.dynamic import TOPIC_SYNONYMS, ConfigEntry, ConfigLayers, ConfigSource, EntrySynonym, broker_synonyms
-from config.keys import BROKER_KEYS, OWN_KEYS, TOPIC_KEYS
+from config.keys import BROKER_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from config.properties import load_node_config
 
 
@@ -251,3 +253,17 @@ def test_client_metrics_entries() -> None:
         ("metrics", "", ConfigSource.DEFAULT),
     ]
     assert entries[1].synonyms == []
+
+
+@pytest.mark.parametrize("form", ["%s", "1:%s", "PLAINTEXT://host:%s", "by_duration:PT%sS"])
+def test_thousands_of_digits_cause_no_other_exception_than_config_error(form: str) -> None:
+    text, node = form % ("9" * 5000), layers()
+    for key in (*BROKER_KEYS.values(), *TOPIC_KEYS.values(), *GROUP_KEYS.values()):
+        with suppress(ConfigError):
+            key.parse(text)
+    for name in ("retention.ms", "leader.replication.throttled.replicas"):
+        with pytest.raises(ConfigError, match="must be"):
+            node.check_topic({name: text})
+    for name in ("listeners", "max.connections.per.ip.overrides"):
+        with pytest.raises(ConfigError, match="must be"):
+            node.check_broker({name: text}, {}, is_cluster_default=False)

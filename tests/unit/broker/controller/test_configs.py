@@ -10,6 +10,7 @@ from broker.environment.time_slicing import run_to_completion
 from broker.metadata.image import ConfigResourceType
 from protocol.errors import ErrorCode
 from protocol.metadata.configs import ConfigRecord
+from protocol.schema import encode
 from tests.support.config_requests import Resource, alteration, altering, replacing
 from tests.support.controller import (
     cluster,
@@ -149,3 +150,13 @@ def test_the_settings_of_a_restore_cannot_be_changed(key, value):
         assert alter(view, alteration(BROKER, name, (key, operation, "false"))) == ([], [ErrorCode.INVALID_CONFIG])
     assert alter(view_of(*BASE), alteration(BROKER, "", (key, SET, value))) == ([], [ErrorCode.INVALID_CONFIG])
     assert replace(view, BROKER, "") == ([], [ErrorCode.NONE])
+
+
+@pytest.mark.parametrize("digits", [5000, 32_767])
+def test_huge_numbers_get_an_error_that_fits_into_the_response(digits: int) -> None:
+    number = "9" * digits
+    request = altering(alteration(TOPIC, "t", ("retention.ms", SET, number)), alteration(BROKER, number))
+    response = run_to_completion(incremental_alter_configs(view_of(*BASE), request)).response
+    assert [each.error_code for each in response.responses] == [ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST]
+    assert "must be a whole number" in response.responses[0].error_message
+    assert encode(response, 0)

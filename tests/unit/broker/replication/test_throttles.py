@@ -83,6 +83,7 @@ def test_lists_of_throttled_replicas() -> None:
     assert throttled_partitions("*", 1) is ALL
     assert throttled_partitions("0:1,1:2, 2:1", 1) == frozenset({0, 2})
     assert throttled_partitions("0:1", 2) == frozenset()
+    assert throttled_partitions(f"0:1,{'9' * 5000}:1,1:{'9' * 5000}", 1) == {0}
 
 
 def test_only_marked_partitions_are_throttled_and_counted() -> None:

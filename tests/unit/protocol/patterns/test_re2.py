@@ -73,3 +73,18 @@ def test_a_list_of_topics() -> None:
     compiled = compile_re2("|".join(names))
     assert all(map(compiled.fullmatch, names))
     assert not any(compiled.fullmatch(name[:-1]) for name in names)
+
+
+def test_more_alternatives_add_little_work_for_each_character() -> None:
+    def count_work(count: int) -> int:
+        pattern = compile_re2(f".*({'|'.join(f'{number:03}_table' for number in range(count))})")
+        assert pattern.size > count
+        return sum(pattern.match_in_steps("production.orders"))
+
+    assert count_work(1000) < 3 * count_work(10)
+
+
+@pytest.mark.parametrize("form", ["a{%s}", "a{1,%s}"])
+def test_a_count_of_thousands_of_digits_is_refused(form: str) -> None:
+    with pytest.raises(PatternError, match="invalid repeat count"):
+        compile_re2(form % ("9" * 5000))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import ctypes
+import math
 import mmap
 import re
 from pathlib import Path
 
 import pytest
 
-from storage.compaction.key_map import zeros
+from storage.compaction.key_map import new_key_map, zeros
 
 PAGES = Path("/sys/kernel/mm/transparent_hugepage/enabled")
 
@@ -29,3 +30,8 @@ def test_a_kernel_without_huge_pages_refuses_the_advice(monkeypatch: pytest.Monk
     with pytest.raises(OSError):
         mmap.mmap(-1, 5000).madvise(9999)
     assert zeros(5000)[:] == bytes(5000)
+
+
+@pytest.mark.parametrize("load_factor", [math.inf, -math.inf, math.nan])
+def test_a_map_begins_empty_with_any_load_factor_that_the_setting_accepts(load_factor: float) -> None:
+    assert new_key_map(1 << 16, load_factor, 100).size == 0

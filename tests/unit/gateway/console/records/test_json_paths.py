@@ -24,3 +24,7 @@ def test_other_data_has_no_cells(data):
 def test_bad_columns_are_refused(text):
     with pytest.raises(ClientError):
         parse_columns(text)
+
+
+def test_an_index_of_thousands_of_digits_has_no_cell():
+    assert text_at(ORDER, ("items", "9" * 5000)) is None
