@@ -13,7 +13,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 
 .PHONY: help setup setup-test run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
-.PHONY: bench-backup bench-operations tiering-kafka bench-tiering
+.PHONY: bench-backup bench-long-requests bench-operations tiering-kafka bench-tiering
 .PHONY: site ci ci-long test-macos lock audit package release publish-containers publish-packages
 .PHONY: rehearse ci-rehearse pull-images
 .PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
@@ -189,6 +189,9 @@ bench-operations: setup
 
 churn: setup
 	$(BIN)/python -m bench.churn $(CHURN)
+
+bench-long-requests: setup
+	$(BIN)/python -m bench.long_requests $(LONG_REQUESTS)
 
 bench-groups: setup
 	$(BIN)/python -m bench.groups

@@ -1,11 +1,14 @@
-"""The benchmarks of many clients, first starts and releases run, at a tiny size. No test needs a server to keep up."""
+"""The benchmarks of many clients, first starts, long requests and releases run, at a tiny size.
+
+No test needs a server to keep up.
+"""
 
 import shutil
 import sys
 
 import pytest
 
-from bench import starts
+from bench import long_requests, starts
 from bench.fleet import figures, page, scenarios
 from bench.fleet.load import build_clients
 from bench.fleet.scenarios import SCENARIOS, Plan, by_figure
@@ -56,6 +59,11 @@ def test_a_part_of_the_comparison_measures_both_releases_and_the_control(tmp_pat
     for name, rounds in rows.items():
         assert list(rounds) == ["barnabas", "control", "previous"], name
         assert all(len(values) == 1 and values[0] > 0 for values in rounds.values()), (name, rounds)
+
+
+def test_each_long_request_succeeds_and_is_measured(tmp_path):
+    longest_ms = long_requests.measure(tmp_path, 0.01, is_durable=False, settle_s=0)
+    assert len(longest_ms) == 6 and min(longest_ms.values()) > 0
 
 
 def test_good_starts_leave_nothing_behind(tmp_path):
