@@ -471,7 +471,9 @@ class Reader:
             self._followed[partition] = self._clock() + FOLLOWER_S
             return []
         if not response.records:
-            return [Fetched(partition, start, is_at_end=True)] if start >= self._end_of(response) else []
+            if start < self._end_of(response):
+                return []
+            return [Fetched(partition, start, is_at_end=True, high_watermark=response.high_watermark)]
         assert isinstance(response.records, bytes | bytearray | memoryview)
         aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
         fetched = Fetched(partition, start, response.records, aborted)

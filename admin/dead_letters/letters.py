@@ -139,8 +139,8 @@ class DeadLetterQueue:
             if (found := find_group(client, group)) is not None and found.type != SHARE:
                 raise ClientError(
                     f"Group {group} has no dead letter topic: it is a {found.type} group, and only share groups have "
-                    "one. To replay a topic that your application fills, pipe `barnabas consume DEAD_LETTERS -e "
-                    "--read-committed` into `barnabas produce TOPIC -f json -p any`"
+                    "one. To replay a topic that your application fills, pipe `barnabas consume DEAD_LETTERS -e` "
+                    "into `barnabas produce TOPIC -f json -p any`"
                 )
             setting = command("config", "set", "group", names=[group])
             raise ClientError(f"Group {group} has no dead letter topic (`{setting} {TOPIC_NAME}=TOPIC`)")

@@ -37,6 +37,8 @@ if TYPE_CHECKING:
     from commands.records.read_loop import ReadLoop
     from protocol.ids import TopicPartition
 
+READ_COMMITTED: Final = "read_committed"
+
 WAIT_AT_END_MS: Final = 100
 """How long a broker waits for more records before it returns an empty fetch."""
 
@@ -93,10 +95,20 @@ def add(parser: argparse.ArgumentParser) -> None:
         choices=("accept", "release", "reject"),
         help="with --queue, the acknowledgement of each record (default: accept)",
     )
-    parser.add_argument(
+    isolation = parser.add_mutually_exclusive_group()
+    isolation.add_argument(
         "--read-committed",
-        action="store_true",
-        help="skip aborted records, and stop at open transactions; for every copy",
+        dest="isolation",
+        action="store_const",
+        const=READ_COMMITTED,
+        help="skip aborted records, and stop at open transactions (default)",
+    )
+    isolation.add_argument(
+        "--read-uncommitted",
+        dest="isolation",
+        action="store_const",
+        const="read_uncommitted",
+        help="also print the records of aborted and open transactions",
     )
     parser.add_argument(
         "-f",
@@ -147,16 +159,13 @@ def consume(options: argparse.Namespace) -> int:
 
 
 def _consume_partitions(options: argparse.Namespace) -> int:
-    from commands.records.aborted_warning import AbortedWarning
     from commands.records.bounded_read_loop import BoundedReadLoop
     from commands.records.last_records import LastRecords
 
     settings = _settings(options)
-    reads_committed = settings["isolation.level"] == "read_committed"
+    reads_committed = settings["isolation.level"] == READ_COMMITTED
     selection = Selection(options.topics, options.partitions, is_regex=options.regex)
     output, start, last = _output(options, selection), options.offset or START, None
-    if not reads_committed:
-        output = output.observed_by(AbortedWarning().observe)
     with client_of(options) as client:
         partitions = _partitions(client, selection)
         bounds = _bounds(client, partitions, options, reads_committed=reads_committed)
@@ -179,14 +188,13 @@ def _consume_partitions(options: argparse.Namespace) -> int:
 
 
 def _consume_in_group(options: argparse.Namespace) -> int:
-    from commands.records.aborted_warning import GroupAbortedWarning
     from commands.records.bounded_read_loop import BoundedReadLoop
 
     if options.partitions or options.offset not in (None, START, END):
         seek = command("group", "seek", names=[options.group])
         usage_error(options, f"a group continues at its offsets, in the partitions that it gets: see `{seek}`")
     settings = _settings(options)
-    reads_committed = settings["isolation.level"] == "read_committed"
+    reads_committed = settings["isolation.level"] == READ_COMMITTED
     selection = Selection(options.topics, None, is_regex=options.regex)
     output = _output(options, selection)
     with client_of(options) as client:
@@ -195,14 +203,8 @@ def _consume_in_group(options: argparse.Namespace) -> int:
         if _is_queue(client, options.group):
             usage_error(options, "that group is a share group: take its records with --queue in place of --group")
         client.warn_if_no_coordinator(options.group)
-        aborted = GroupAbortedWarning(client)
-        if not reads_committed:
-            output = output.observed_by(aborted.observe)
-        reading = BoundedReadLoop(settings, selection, None, bounds, output.print_records, options.num)
-        try:
-            return _read(reading, output) or (FAILED if reading.is_partial else OK)
-        finally:
-            aborted.finish()
+    reading = BoundedReadLoop(settings, selection, None, bounds, output.print_records, options.num)
+    return _read(reading, output) or (FAILED if reading.is_partial else OK)
 
 
 def _bounds(
@@ -244,16 +246,16 @@ def _is_queue(client: Client, group: str) -> bool:
 
 def _consume_queue(options: argparse.Namespace) -> int:
     from client.share_consumer import Acknowledgement
-    from commands.records.aborted_warning import QueueAbortedWarning, share_isolation_command
+    from commands.records.queue_isolation import QueueIsolationCheck, share_isolation_command
     from commands.records.share_read_loop import QueueOptions, ShareReadLoop, ensure_share_group
 
     if options.partitions or options.offset not in (None, START, END) or options.until not in (None, END):
         seek = command("group", "seek", names=[options.queue])
         usage_error(options, f"a queue chooses the records itself: see `{seek}`")
-    if options.read_committed:
+    if options.isolation == READ_COMMITTED:
         isolation = share_isolation_command(options.queue)
         usage_error(options, f"isolation is a setting of the share group: `{isolation}`")
-    _settings(options)  # This rejects unknown consumer properties.
+    settings = _settings(options)
     selection = Selection(options.topics, None, is_regex=options.regex)
     output = _output(options, selection)
     with client_of(options) as client:
@@ -262,7 +264,8 @@ def _consume_queue(options: argparse.Namespace) -> int:
     outcome = Acknowledgement[(options.ack or "accept").upper()]
     queue = QueueOptions(options.queue, {each.topic for each in partitions}, outcome, options.until is not None)
     client = client_of(options, TIMES)
-    output = output.observed_by(QueueAbortedWarning(client, options.queue).observe)
+    if settings["isolation.level"] == READ_COMMITTED:
+        output = output.observed_by(QueueIsolationCheck(client, options.queue).observe)
     return _read(ShareReadLoop(client, queue, output.print_records, options.num), output)
 
 
@@ -289,12 +292,12 @@ def _read(reading: ReadLoop, output: _Output) -> int:
 
 
 def _settings(options: argparse.Namespace) -> dict[str, Any]:
-    defaults = {"client.id": "barnabas", "check.crcs": "true", "isolation.level": "read_uncommitted"}
+    defaults = {"client.id": "barnabas", "check.crcs": "true", "isolation.level": READ_COMMITTED}
     told = {
         "group.id": options.group,
         "enable.auto.commit": "false" if options.group is None else "true",
         "auto.offset.reset": "latest" if options.offset == END else "earliest",
-        "isolation.level": "read_committed" if options.read_committed else None,
+        "isolation.level": options.isolation,
         "allow.auto.create.topics": "false",
         "fetch.max.wait.ms": None if options.until is None else str(WAIT_AT_END_MS),
     }

@@ -26,6 +26,8 @@ from protocol.ids import TopicPartition
 
 DISCOVERY_INTERVAL_S: Final = 10.0
 """How often a consumer without a group checks for new partitions."""
+HELD_S: Final = 5.0
+"""How long an open transaction must hold records back before a waiting consumer says so. Shorter waits are normal."""
 
 
 class Bounds(NamedTuple):
@@ -77,6 +79,10 @@ def _is_past(times: TimeRange) -> bool:
     return time.time() * 1000 >= times.until_ms
 
 
+def _advice_for(held: Collection[TopicPartition]) -> str:
+    return f"`{command('explain', 'partition', names=[str(min(held))])}` shows it, and --read-uncommitted reads past it"
+
+
 class BoundedReadLoop(ReadLoop):
     def __init__(
         self,
@@ -95,7 +101,7 @@ class BoundedReadLoop(ReadLoop):
         and the client to read with.
         """
         assert (starts is None) is (client is None)
-        settings = {**settings, "enable.partition.eof": bounds.are_there, "topic.blacklist": selection.passed_over}
+        settings = {**settings, "enable.partition.eof": True, "topic.blacklist": selection.passed_over}
         super().__init__(settings, maximum, client=client)
         self._selection = selection
         self._bounds = bounds
@@ -107,6 +113,10 @@ class BoundedReadLoop(ReadLoop):
         self._assigned: set[TopicPartition] | None = None
         """The partitions currently assigned, or None if the assignment must be read from the consumer again."""
         self._looks_next_s = time.monotonic() + DISCOVERY_INTERVAL_S
+        self._checks_held_next_s = time.monotonic()
+        self._held: Offsets = {}
+        """The position in each partition that an open transaction held back at the previous check."""
+        self._reported: set[TopicPartition] = set()
         self._has_group = starts is None
         self.is_partial = False
         """Whether some requested records could not be read."""
@@ -124,11 +134,11 @@ class BoundedReadLoop(ReadLoop):
 
     def _before_end(self, records: Records) -> Records:
         where = records.partition
-        if not self._bounds.are_there:
-            return records
-        if where in self._done:
+        if where in self._done and self._bounds.are_there:
             return records.part(0, 0)
         self._at_end.pop(where, None)
+        if not self._bounds.are_there:
+            return records
         end = self._bounds.offsets.get(where)
         if end is not None and records.next_offset > end:
             records = records.part(0, bisect_left(records.offsets(), end))
@@ -152,7 +162,7 @@ class BoundedReadLoop(ReadLoop):
         if held:
             warn(
                 f"An open transaction has ended the output early in {describe_partitions(held)}: all records from its "
-                f"start on are missing. `{command('explain', 'partition', names=[str(min(held))])}` shows it"
+                f"start on are missing. {_advice_for(held)}"
             )
         if bounds.times is not None and bounds.times.incomplete:
             remedy = "A group stops at the first later record" if self._has_group else "--full-scan reads to the end"
@@ -161,12 +171,27 @@ class BoundedReadLoop(ReadLoop):
                 f"out of order, the rest of the log can have more records of this time. {remedy}"
             )
 
+    def _warn_of_held_records(self) -> None:
+        """Warns once for each partition in which the consumer has been waiting for the same open transaction."""
+        self._checks_held_next_s = time.monotonic() + HELD_S
+        before, self._held = self._held, {}
+        for each in self._at_end.keys() - self._done - self._reported:
+            _, end = self._consumer.get_watermark_offsets(self._library.TopicPartition(*each), cached=True)
+            if self._at_end[each] < end:
+                self._held[each] = self._at_end[each]
+        if held := [each for each, at in self._held.items() if before.get(each) == at]:
+            self._reported.update(held)
+            warn(f"An open transaction holds back records of {describe_partitions(held)}. {_advice_for(held)}")
+
     def text_of(self, records: Records) -> bytes:
         return self._print_records(records)
 
     def is_over(self) -> bool:
+        now_s = time.monotonic()
+        if now_s > self._checks_held_next_s:
+            self._warn_of_held_records()
         if not self._bounds.are_there:
-            if not self._has_group and time.monotonic() > self._looks_next_s:
+            if not self._has_group and now_s > self._looks_next_s:
                 self._discover_partitions()
             return False
         done, times = self._done, self._bounds.times
@@ -222,6 +247,8 @@ class BoundedReadLoop(ReadLoop):
 
     def _forget(self, consumer: Any, partitions: Any) -> None:
         self._assigned = None
+        for each in partitions:
+            self._at_end.pop(TopicPartition(each.topic, each.partition), None)
 
     def _discover_partitions(self) -> None:
         """Starts reading newly created partitions from their beginning."""

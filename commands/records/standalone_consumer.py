@@ -70,7 +70,8 @@ class StandaloneConsumer:
         self._reader = Reader(client, _fetch_config(settings), warn)
         self._checks_crc = settings.get("check.crcs") == "true"
         self._reset = _choice(settings, "auto.offset.reset", _RESETS)
-        self._tells_end = bool(settings.get("enable.partition.eof"))
+        self._ends: dict[TopicPartition, Fetched] = {}
+        """The latest result of each partition that has been read to its end."""
         self._fetched: deque[Fetched] = deque()
         self._found: Iterator[Records | Failure] = iter(())
         self._left: set[TopicPartition] = set()
@@ -79,6 +80,7 @@ class StandaloneConsumer:
     def incremental_assign(self, partitions: list[Any]) -> None:
         starts = {TopicPartition(each.topic, each.partition): each.offset for each in partitions}
         self._left -= starts.keys()
+        self._ends = {each: end for each, end in self._ends.items() if each not in starts}
         self._reader.add(starts)
 
     def pause(self, partitions: list[Any]) -> None:
@@ -90,6 +92,11 @@ class StandaloneConsumer:
 
     def store_offsets(self, offsets: list[Any]) -> None:
         """Does nothing, since there is no group."""
+
+    def get_watermark_offsets(self, partition: Any, *, cached: bool) -> tuple[int, int]:
+        """Returns -1 for the log start offset, and the high watermark if the partition has been read to its end."""
+        end = self._ends.get(TopicPartition(partition.topic, partition.partition))
+        return -1, -1 if end is None else end.high_watermark
 
     def poll(self, timeout_s: float) -> Records | Failure | None:
         """Returns the next records or the next error event, or None if nothing arrives in time.
@@ -135,9 +142,11 @@ class StandaloneConsumer:
             why = str(RefusedError(fetched.error_code, None, "read", topic=partition.topic))
             yield self._failure(fetched, fetched.error_code, why)
         elif fetched.is_at_end:
-            if self._tells_end:
+            previous, self._ends[partition] = self._ends.get(partition), fetched
+            if previous is None or previous.start != fetched.start:
                 yield self._failure(fetched, self._errors._PARTITION_EOF, "")
         else:
+            self._ends.pop(partition, None)
             try:
                 for batch in batches_of(fetched, checks_crc=self._checks_crc):
                     if partition in self._left:

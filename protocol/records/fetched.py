@@ -35,6 +35,8 @@ class Fetched(NamedTuple):
 
     The consumer had already fetched records from `start` on, but the partition's new leader does not have them.
     """
+    high_watermark: int = -1
+    """Set with `is_at_end`. It is above `start` if an open transaction holds records back from read_committed."""
 
 
 def next_offset(fetched: Fetched) -> int:

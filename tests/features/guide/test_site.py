@@ -26,7 +26,7 @@ MESSAGES = {
     "orders-0 has different records at offset 1: one on brokers 1 and 2, another on broker 3": "fix/repair",
     "not stopped cleanly: Start the node again before you reboot the machine": "run/durability",
     "NOT_ENOUGH_REPLICAS": "fix/troubleshooting",
-    "payments has transactions, so this output can contain aborted records": "develop/records",
+    "An open transaction holds back records of payments-0": "develop/records",
     "group-too-slow": "fix/lag",
 }
 TASKS = {

@@ -38,7 +38,6 @@ def tools(broker_and_console, capsys, monkeypatch, tmp_path):
     for name in (
         "key_warning.REGISTRY_TIMEOUT_S",
         "key_warning.READ_TIMEOUT_S",
-        "aborted_warning.TIMEOUT_S",
         "decoder.TIMEOUT_S",
     ):
         monkeypatch.setattr(f"commands.records.{name}", DEADLINE_S)

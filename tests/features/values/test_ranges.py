@@ -8,7 +8,8 @@ from html import unescape
 import pytest
 
 from tests.features.values.tools import new_name, parse_pairs
-from tests.features.values.topics import TOPICS, fill_plainly, fill_with_transactions, send
+from tests.features.values.topics import TOPICS, fill_plainly, send
+from tests.support.kafka_commands import Commands
 from tests.support.waiting import DEADLINE_S
 
 
@@ -85,32 +86,44 @@ def test_a_group_commits_no_record_that_its_range_leaves_out(tools):
     assert tools.consume_values(topic, "-g", group, "-e") == [30, 2]
 
 
-@pytest.mark.parametrize("kind", TOPICS)
-def test_only_topics_with_transactions_get_a_warning_of_aborted_records(tools, kind):
-    topic = filled(tools, kind)
-    for options, remedy in (
-        (["-e"], "--read-committed"),
-        (["-e", "-g", new_name()], "--read-committed"),
-        (["-n", 1, "--queue", new_name()], "share.isolation.level=read_committed"),
-    ):
-        assert tools.consume_values(topic, *options)
-        assert [remedy in line for line in tools.warnings.splitlines()] == [True] * (kind == "transactions")
+def test_aborted_records_are_left_out_unless_they_are_asked_for(tools):
+    topic = timed(tools, 1)
+    with tools.stock_producer(is_transactional=True) as client:
+        for number, end in ((2, client.abort_transaction), (3, client.commit_transaction)):
+            client.begin_transaction()
+            send(client, topic, numbered(number))
+            end()
+    for options in (["-n", 2], ["-n", 2, "-g", new_name()]):
+        assert (tools.consume_values(topic, *options), tools.warnings) == ([1, 3], "")
+    for options in ([], ["-g", new_name()], ["-q", new_name()]):
+        assert (tools.consume_values(topic, "-n", 3, "--read-uncommitted", *options), tools.warnings) == ([1, 2, 3], "")
+    assert tools.consume_values(topic, "-n", 3, "-X", "isolation.level=read_uncommitted") == [1, 2, 3]
+    line = f"kafka-console-consumer --topic {topic} --from-beginning --max-messages 3"
+    assert Commands(tools.broker.bootstrap_servers).text(line).split() == ["1", "2", "3"]
+
+    group = new_name()
+    assert tools.run("consume", topic, "-n", 3, "-q", group, "-f", "%v", code=1) == "1"
+    assert "share.isolation.level=read_committed" in tools.warnings and "--read-uncommitted" in tools.warnings
+    for level, values in (("read_committed", [1, 3]), ("read_uncommitted", [1, 2])):
+        tools.broker.configure_group(group := new_name(), {"share.isolation.level": level})
+        assert (tools.consume_values(topic, "-n", 2, "-q", group), tools.warnings) == (values, "")
 
 
-def test_a_queue_that_reads_committed_records_gets_no_warning(tools):
-    topic, group = filled(tools, "transactions"), new_name()
-    tools.broker.configure_group(group, {"share.isolation.level": "read_committed"})
-    assert (tools.consume_values(topic, "-n", 3, "--queue", group), tools.warnings) == ([1, 2, 3], "")
+@pytest.mark.parametrize("has_group", [False, True])
+def test_a_waiting_consumer_says_that_an_open_transaction_holds_records_back(tools, monkeypatch, has_group):
+    topic, warnings = timed(tools, 1), []
+    with tools.stock_producer(is_transactional=True) as client:
+        client.begin_transaction()
+        send(client, topic, numbered(2))
 
+        def commit_at_warning(text):
+            warnings.append(text)
+            client.commit_transaction()
 
-@pytest.mark.parametrize("end", [["-e"], ["-n", 4]], ids=["gap", "last-offset"])
-def test_a_group_notices_a_transaction_among_large_plain_records(tools, end):
-    topic, large = tools.new_topic(), [{"key": bytes(600_000), "value": "0"}] * 3
-    fill_plainly(tools, topic, large)
-    fill_with_transactions(tools, topic, numbered(1))
-    fill_plainly(tools, topic, large)
-    tools.consume_values(topic, "-g", new_name(), *end)
-    assert "can contain aborted records" in tools.warnings
+        monkeypatch.setattr("commands.records.bounded_read_loop.HELD_S", 0.05)
+        monkeypatch.setattr("commands.records.bounded_read_loop.warn", commit_at_warning)
+        assert tools.consume_values(topic, "-n", 2, *["-g", new_name()] * has_group) == [1, 2]
+    assert [f"An open transaction holds back records of {topic}-0" in each for each in warnings] == [True]
 
 
 def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
@@ -120,11 +133,10 @@ def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
         send(client, topic, numbered(2))
         fill_plainly(tools, topic, numbered(3))
         for options in (["-e"], ["-e", "-g", new_name()], ["-e", "-o", -1], ["-u", "@+1s"]):
-            assert tools.consume_values(topic, "--read-committed", *options) == [1]
+            assert tools.consume_values(topic, *options) == [1]
             assert f"An open transaction has ended the output early in {topic}-0" in tools.warnings
         assert (tools.consume_values(topic, "--read-committed", "-u", -2), tools.warnings) == ([1], "")
-        assert tools.consume_values(topic, "-e", "-g", new_name()) == [1, 2, 3]
-        assert "can contain aborted records" in tools.warnings
+        assert tools.consume_values(topic, "-e", "-g", new_name(), "--read-uncommitted") == [1, 2, 3]
         assert "open transaction" in tools.download(topic).splitlines()[-1]
         assert json.loads(tools.run("sql", f"select count(*) n from {topic}")) == {"n": 1}
         assert "open transaction" in tools.warnings

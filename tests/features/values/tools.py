@@ -47,13 +47,13 @@ class Tools:
         self.broker.create_topic(name := new_name(), partitions, config=config)
         return name
 
-    def run(self, *words, has_registry=True):
+    def run(self, *words, has_registry=True, code=0):
         librdkafka._printed_warnings.clear()
         self._capsys.readouterr()
         registry = ["--schema-registry", self.broker.schema_registry_url] * has_registry
-        code = main([*map(str, words), "-b", self.broker.bootstrap_servers, *registry])
+        found = main([*map(str, words), "-b", self.broker.bootstrap_servers, *registry])
         out, self.warnings = self._capsys.readouterr()
-        assert code == 0, self.warnings
+        assert found == code, self.warnings
         return out
 
     def consume_values(self, topic, *options):
