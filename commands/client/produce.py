@@ -21,8 +21,16 @@ from commands.records.delivery_report import COLUMNS, DeliveryReport
 from commands.records.expiry_warning import ExpiryWarning
 from commands.records.file_options import add_input, check_file_options
 from commands.records.json_input import is_json, value_records, whole_records
-from commands.records.key_warning import KeyWarning
-from commands.records.options import CSV, JSON, JSON_VALUES, add_client, client_settings, record_format
+from commands.records.options import (
+    CSV,
+    JSON,
+    JSON_VALUES,
+    add_client,
+    client_settings,
+    has_chosen_partitioner,
+    record_format,
+)
+from commands.records.record_checks import RecordChecks
 from commands.records.scanner import Source, TruncatedInputError, check_scannable, records
 from commands.records.size_limits import REQUEST_BYTES_MAX, SizeLimits
 from commands.records.stoppable_input import StoppableInput
@@ -84,6 +92,9 @@ def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--new-timestamps", action="store_true", help="use the current time, not that in the input")
     parser.add_argument("-z", "--compression", choices=CODECS, help="how records are compressed")
     parser.add_argument("--acks", choices=ACKS, help="how many replicas must acknowledge a record (all)")
+    parser.add_argument(
+        "--force", action="store_true", help="write even if the stored records have a schema or another partitioner"
+    )
     add_input(parser)
     add_encoding(parser)
     add_client(parser, "producer")
@@ -136,7 +147,8 @@ class Destinations:
         self._client = client
         self._writer = writer
         self._topic: str | None = options.topic
-        self._keys = KeyWarning(client, options, settings.get("partitioner", ""))
+        is_default = settings["partitioner"] == "murmur2_random" and not has_chosen_partitioner(options)
+        self._checks = RecordChecks(client, options, has_default_partitioner=is_default)
         self._is_batch_size_chosen = "batch.size" in settings
         topic_settings = TopicSettings(client)
         self._expiry = ExpiryWarning(topic_settings)
@@ -146,7 +158,7 @@ class Destinations:
     def write(self, record: ProducerRecord) -> None:
         topic = self._choose_topic(record)
         may_be_too_large = self._limits.check(topic, record)
-        self._keys.check(topic, self._partitions[topic], record)
+        self._checks.check(topic, self._partitions[topic], record)
         self._writer.write(topic, record)
         if may_be_too_large:
             self._writer.wait_for_outcomes()  # No later record may be written if this one is refused.

@@ -46,9 +46,7 @@ def client_settings(
     3. The argument `told`: the properties derived from the command's options. Its None values are ignored.
     4. The properties given with -X.
     """
-    files = [] if options.command_config is None else [options.command_config]
-    in_files = client_properties(*files, servers=bootstrap_of(options))
-    typed = key_values(options.client_properties)
+    in_files, typed = _properties_in_files(options), key_values(options.client_properties)
     for key in typed:
         if not is_of_java(kind, key):
             raise ClientError(f"-X {escape(key)}: Kafka's {kind}s have no such property")
@@ -61,6 +59,16 @@ def client_settings(
         "bootstrap.servers": bootstrap_of(options),
     }
     return translate_properties(kind, properties)
+
+
+def has_chosen_partitioner(options: argparse.Namespace) -> bool:
+    """Whether the user has named a partitioner, with -X or in the properties file."""
+    return "partitioner" in key_values(options.client_properties) | _properties_in_files(options)
+
+
+def _properties_in_files(options: argparse.Namespace) -> dict[str, str]:
+    files = [] if options.command_config is None else [options.command_config]
+    return client_properties(*files, servers=bootstrap_of(options))
 
 
 def record_format(text: str) -> tuple[Part, ...] | str:

@@ -8,11 +8,11 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
+from admin.stored_records import is_allowed
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError
 from protocol.acls import Operation
-from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 MAX_MESSAGE_BYTES: Final = "max.message.bytes"
 EXPIRY_KEYS: Final = ("retention.ms", "cleanup.policy", "message.timestamp.type")
@@ -39,19 +39,3 @@ class TopicSettings:
             if is_allowed(self._client, topic, Operation.DESCRIBE_CONFIGS):
                 entries = describe_configs(self._client, [resource], keys=(MAX_MESSAGE_BYTES, *EXPIRY_KEYS))[resource]
                 self._settings[topic] = {each.name: each.value or "" for each in entries}
-
-
-def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
-    """Whether the user may perform an operation on a topic, according to the metadata. True if that is unknown.
-
-    The function asks for the topic's authorized operations instead of trying the operation. A denied attempt would
-    appear in the audit log and in `barnabas doctor`.
-    """
-    request = MetadataRequest(
-        topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
-        allow_auto_topic_creation=False,
-        include_topic_authorized_operations=True,
-    )
-    (found,) = client.retry(lambda: client.ask(request, MetadataResponse)).topics
-    operations = found.topic_authorized_operations
-    return operations < 0 or bool(operations & 1 << operation)  # It is negative if unknown.

@@ -37,7 +37,11 @@ def add_encoding(parser: argparse.ArgumentParser) -> None:
 
 
 def wants_encoding(options: argparse.Namespace) -> bool:
-    return options.encode or any(getattr(options, name) for name in _CHOICES) or wants_key_encoding(options)
+    return wants_value_encoding(options) or wants_key_encoding(options)
+
+
+def wants_value_encoding(options: argparse.Namespace) -> bool:
+    return options.encode or any(getattr(options, name) for name in _CHOICES)
 
 
 def wants_key_encoding(options: argparse.Namespace) -> bool:

@@ -36,9 +36,9 @@ def tools(broker_and_console, capsys, monkeypatch, tmp_path):
         monkeypatch.setattr(f"commands.{module}.signal", Mock())
     monkeypatch.setattr("gc.set_threshold", lambda _: None)
     for name in (
-        "key_warning.REGISTRY_TIMEOUT_S",
-        "key_warning.READ_TIMEOUT_S",
-        "decoder.TIMEOUT_S",
+        "commands.records.record_checks.REGISTRY_TIMEOUT_S",
+        "commands.records.decoder.TIMEOUT_S",
+        "admin.stored_records.READ_TIMEOUT_S",
     ):
-        monkeypatch.setattr(f"commands.records.{name}", DEADLINE_S)
+        monkeypatch.setattr(name, DEADLINE_S)
     return Tools(*broker_and_console, capsys, tmp_path)

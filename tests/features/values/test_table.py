@@ -101,10 +101,10 @@ def test_a_tombstone_with_a_newer_key_schema_names_the_older_id(tools, registry)
     assert tools.warnings.endswith(" instead\n")
 
 
-def test_a_decoded_copy_warns_of_keys_that_contradict_their_header(tools, registry):
+def test_a_decoded_copy_refuses_keys_that_contradict_their_header(tools, registry):
     topic = tools.new_topic()
     fill_plainly(tools, topic, serialize_all(registry, topic, FORMATS["avro-string-header"]))
-    tools.produce_lines(topic, tools.run("consume", topic, "-e", "--decode", "-f", "json"), "--encode")
+    tools.produce_lines(topic, tools.run("consume", topic, "-e", "--decode", "-f", "json"), "--encode", code=1)
     assert f"add --key-subject {topic}-key" in tools.warnings
 
 

@@ -59,9 +59,9 @@ class Tools:
     def consume_values(self, topic, *options):
         return [int(each) for each in self.run("consume", topic, "-f", "%v ", *options).split()]
 
-    def produce_lines(self, topic, lines, *options):
+    def produce_lines(self, topic, lines, *options, code=0):
         (self._folder / "lines").write_text(lines)
-        self.run("produce", topic, "-f", "json", "--file", self._folder / "lines", *options)
+        self.run("produce", topic, "-f", "json", "--file", self._folder / "lines", *options, code=code)
 
     def await_markers(self, topic):
         with Client(parse_addresses(self.broker.bootstrap_servers)) as client:

@@ -1,0 +1,122 @@
+"""Finds out from a sample of a topic's records how its applications partition keys, and whether they use schemas.
+
+Partitioners and compaction compare bytes. So a key in another partition, or in another form, counts as another key, and
+its tombstone deletes nothing. `produce` and the console refuse a record only if a finding here is certain.
+"""
+
+from __future__ import annotations
+
+import zlib
+from contextlib import suppress
+from typing import Final, NamedTuple, TypeAlias
+
+from client.client import Client
+from client.errors import ClientError
+from client.offsets import leaders, offsets_at
+from client.produce import partition_for_key
+from client.range_reader import RangeReader
+from client.reader import FetchConfig
+from client.schemas.decoder import LenientDecoder
+from client.schemas.errors import SerializationError
+from client.schemas.wire import Source, names_schema
+from protocol.acls import Operation
+from protocol.constants import EARLIEST, LATEST
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.records.record import Record
+
+READ_TIMEOUT_S: Final = 3.0
+PARTITIONS_READ: Final = 3
+OFFSETS_READ: Final = 20
+CERTAIN_RECORDS: Final = 5
+"""How many records must have a schema, without exception, to show that a topic's records need one."""
+CERTAIN_ODDS: Final = 1_000_000
+"""The odds against keys being in librdkafka's partitions by chance, from which that partitioner counts as certain."""
+LIKELY_ODDS: Final = 1000
+
+Sample: TypeAlias = list[tuple[int, Record]]
+"""Records, each with the number of its partition."""
+
+
+class OtherPartitioner(NamedTuple):
+    """The finding that a topic's keys are partitioned by CRC32, librdkafka's default, and not by Java's murmur2."""
+
+    partitions: int
+    is_certain: bool
+    is_likely: bool
+
+    def partition_of(self, key: bytes) -> int:
+        return zlib.crc32(key) % self.partitions
+
+    def affects(self, key: bytes) -> bool:
+        return bool(key) and self.partition_of(key) != partition_for_key(key, self.partitions)
+
+
+def find_other_partitioner(sample: Sample, partitions: int) -> OtherPartitioner | None:
+    found = OtherPartitioner(partitions, is_certain=False, is_likely=False)
+    stored = {(number, each.key) for number, each in sample if each.key and each.value is not None}
+    like_java = sum(partition_for_key(key, partitions) == number for number, key in stored)
+    agreeing = sum(found.partition_of(key) == number for number, key in stored)
+    if agreeing <= max(like_java, len(stored) * 3 // 4):
+        return None
+    odds = partitions**agreeing
+    return found._replace(is_certain=agreeing == len(stored) and odds >= CERTAIN_ODDS, is_likely=odds >= LIKELY_ODDS)
+
+
+def records_with(sample: Sample, part: str) -> list[Record]:
+    """Returns the records whose `part`, which is "key" or "value", is not null."""
+    return [each for _, each in sample if getattr(each, part) is not None]
+
+
+def all_name_schemas(sample: Sample, part: str) -> bool:
+    records = records_with(sample, part)
+    return bool(records) and all(names_schema(getattr(each, part), each.headers, part) for each in records)
+
+
+def needs_schema(sample: Sample, source: Source, decoder: LenientDecoder) -> bool:
+    """Whether it is certain that a topic's keys or values need a schema.
+
+    Numbers can look like data with a schema id, so the registry must know each id, and the data must match its schema.
+    """
+    records = records_with(sample, source.part)
+    decoded = (decoder.decode(getattr(each, source.part), source, each.headers) for each in records)
+    return (
+        len(records) >= CERTAIN_RECORDS
+        and all_name_schemas(sample, source.part)
+        and not any(isinstance(each, SerializationError) for each in decoded)
+    )
+
+
+def read_sample(client: Client, topic: str, place: int = LATEST) -> Sample:
+    """Reads a few records at the end of a topic's partitions, or at their start if `place` is EARLIEST.
+
+    The sample is empty if the topic cannot be read. A user may be allowed to write, but not to read.
+    """
+    found: Sample = []
+    with suppress(ClientError), client.timeout(READ_TIMEOUT_S):
+        if not is_allowed(client, topic, Operation.READ):
+            return []
+        partitions = [each for each, leader in leaders(client, [topic]).items() if leader is not None]
+        starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
+        window = slice(OFFSETS_READ) if place == EARLIEST else slice(-OFFSETS_READ, None)
+        filled = [each for each in partitions if starts[each] < ends[each]][:PARTITIONS_READ]
+        config = FetchConfig(max_wait_ms=20, partition_bytes=64 << 10, prefetches=False)
+        with RangeReader(client, config, READ_TIMEOUT_S) as reader:
+            for part in reader.read_first_parts({each: range(starts[each], ends[each])[window] for each in filled}):
+                found += ((part.partition.partition, each) for each in part.records())
+    return found
+
+
+def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
+    """Whether the user may perform an operation on a topic, according to the metadata. True if that is unknown.
+
+    The function asks for the topic's authorized operations instead of trying the operation. A denied attempt would
+    appear in the audit log and in `barnabas doctor`.
+    """
+    request = MetadataRequest(
+        topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
+        allow_auto_topic_creation=False,
+        include_topic_authorized_operations=True,
+    )
+    (found,) = client.retry(lambda: client.ask(request, MetadataResponse)).topics
+    operations = found.topic_authorized_operations
+    return operations < 0 or bool(operations & 1 << operation)  # It is negative if unknown.
