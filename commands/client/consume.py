@@ -324,7 +324,7 @@ def _output(options: argparse.Namespace, selection: Selection) -> _Output:
             options.delimiter or ",",
             is_safe=is_terminal,
             is_deferred=is_deferred,
-            escapes_formulas=bool(options.escape_formulas),
+            escapes_formulas=options.escape_formulas,
         )
         heading, finish = print_records.heading, print_records.finish
     elif options.json_values or options.format == JSON or output_format(options) is OutputMode.JSON:

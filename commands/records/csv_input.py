@@ -64,6 +64,7 @@ class CsvReader:
             options.columns or (),
             has_header=bool(options.has_header),
             keeps_crlf=bool(options.keep_crlf),
+            unescapes_formulas=options.escape_formulas is not False,
             ignores_unnamed="" in (options.ignore_column or ()),
             warn=_warn,
         )

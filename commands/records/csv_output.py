@@ -68,7 +68,7 @@ class CsvPrinter:
         *,
         is_safe: bool,
         is_deferred: bool = False,
-        escapes_formulas: bool = False,
+        escapes_formulas: bool | None = None,
     ) -> None:
         """Creates a CSV printer.
 

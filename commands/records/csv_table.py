@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice, pairwise, tee
 from typing import Final, NamedTuple
 
+from admin.formulas import unescape_formula
 from client.errors import ClientError
 from commands.records.scanner import RECORD_BYTES_MAX, TruncatedInputError
 
@@ -42,6 +43,7 @@ class CsvTable:
         *,
         has_header: bool = False,
         keeps_crlf: bool = False,
+        unescapes_formulas: bool = True,
         ignores_unnamed: bool = False,
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:
@@ -51,6 +53,7 @@ class CsvTable:
         is skipped or changed, `warn` is called, once for each kind of irregularity.
         """
         self._ignores_unnamed, self._warn = ignores_unnamed, warn
+        self._unescapes_formulas = unescapes_formulas
         self._warned: set[str] = set()
         csv.field_size_limit(RECORD_BYTES_MAX)
         texts = _texts(lines)
@@ -125,7 +128,13 @@ class CsvTable:
                     "line end", f"Line {line}: a line end inside a cell becomes LF, unless --keep-crlf is given"
                 )
                 cells = [cell.replace(self._line_end, "\n") for cell in cells]
-            if any(map(str.strip, cells)):
+            text = "".join(cells)
+            if "'" in text and self._unescapes_formulas and (plain := list(map(unescape_formula, cells))) != cells:
+                self._warn_once(
+                    "formula", f"Line {line}: the ' before a formula is removed, unless --no-escape-formulas is given"
+                )
+                cells = plain
+            if text.strip():
                 yield Row(line, cells)
 
     def _check_header(self, *, is_certain: bool) -> None:

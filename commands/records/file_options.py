@@ -47,6 +47,7 @@ def add_input(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--keep-crlf", action="store_const", const=True, help="keep CRLF inside the cells of a Windows file"
     )
+    add_escape_option(group, "remove the ' that `consume` puts before a cell such as =1+1 (default: on)")
     group.add_argument("--skip-lines", type=_count, metavar="N", help="skip this many lines, such as a title")
     group.add_argument(
         "--decimal-mark", choices=(".", ","), metavar="MARK", help=". or , if it cannot be detected from the numbers"

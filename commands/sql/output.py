@@ -26,7 +26,7 @@ _FETCH_ROWS: Final = 64
 _NON_FINITE_WORDS: Final = ("NaN", "nan", "Inf", "inf")
 _STRING_OR_NON_FINITE: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|(-?)(nan|inf(?:inity)?)', re.IGNORECASE)
 _CELL: Final = re.compile(r'"((?:[^"]++|"")*+)"|([^,\n]+)')
-_MAY_BE_FORMULA: Final = re.compile(r'(?:^|,)"?[ \n]*[-=+@\t\r]')
+_MAY_BE_FORMULA: Final = re.compile(r"""(?:^|,)"?'*[ \n]*[-=+@\t\r]""")
 
 
 def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> None:
@@ -118,10 +118,7 @@ def _quote_non_finite(found: re.Match[str]) -> str:
 
 
 def _guard_formulas(file: Path, formulas: FormulaGuard) -> Iterator[str]:
-    """Yields the rows of a CSV file that DuckDB has written, after checking each cell for a spreadsheet formula.
-
-    With --escape-formulas, formulas are escaped. Otherwise they stay, and the user gets a warning.
-    """
+    """Yields the rows of a CSV file that DuckDB has written, after checking each cell for a spreadsheet formula."""
 
     def guard(found: re.Match[Any]) -> str:
         return f'"{formulas.check(found[1])}"' if found[2] is None else formulas.check(found[2])

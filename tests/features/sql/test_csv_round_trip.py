@@ -112,9 +112,16 @@ def test_keys_and_values_with_a_string_schema_gain_no_quotes(sql, tmp_path):
     assert is_same and warnings.count("WARN") == 1 and "--key-subject" in warnings
 
 
-def test_consume_warns_of_formulas_once_or_escapes_them(sql):
-    sql.fill("formulas", ['{"=a": "=1+1", "b": "-5", "c": " @x"}'] * 2)
-    assert sql.command("consume", "formulas", "-e", "-f", "csv") == (0, "=a,b,c\n" + '=1+1,-5," @x"\n' * 2)
-    assert sql.errors.count("--escape-formulas") == 1
-    escaped = sql.command("consume", "formulas", "-e", "-f", "csv", "--escape-formulas")
-    assert (escaped, sql.errors) == ((0, "'=a,b,c\n" + "'=1+1,-5,' @x\n" * 2), "")
+def test_formulas_are_escaped_by_default_and_come_back_unchanged(sql, tmp_path):
+    cells = {"=a": "=1", "b": "-5", "c": " @x", "d": "+49 (30) 12-34", "e": "'=1", "f": "'x", "g": "-1+A1", "h": "'-5"}
+    sql.fill("formulas", [json.dumps(cells, separators=(",", ":"))] * 2)
+    export = ("consume", "formulas", "-e", "-f", "csv")
+    escaped = "'=a,b,c,d,e,f,g,h\n" + "'=1,-5,' @x,+49 (30) 12-34,''=1,'x,'-1+A1,''-5\n" * 2
+    assert sql.command(*export) == (0, escaped) and sql.errors.count("--no-escape-formulas") == 1
+    assert (sql.command(*export, "--escape-formulas"), sql.errors) == ((0, escaped), "")
+    plain = "=a,b,c,d,e,f,g,h\n" + """=1,-5," @x",+49 (30) 12-34,'=1,'x,-1+A1,'-5\n""" * 2
+    assert (sql.command(*export, "--no-escape-formulas"), sql.errors) == ((0, plain), "")
+    for topic, text, options in (("unescaped", escaped, []), ("untouched", plain, ["--no-escape-formulas"])):
+        (tmp_path / "a.csv").write_text(text)
+        assert sql.command("produce", topic, "-f", "csv", "--file", tmp_path / "a.csv", *options)[0] == 0
+        assert json.loads(sql.command("consume", topic, "-n", "1", "-f", "%v")[1]) == cells

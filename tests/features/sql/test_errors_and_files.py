@@ -102,13 +102,14 @@ def test_each_guess_of_duckdb_is_reported(sql, tmp_path):
     assert sql.errors == ""
 
 
-def test_formulas_get_one_warning_or_are_escaped(sql, tmp_path):
+def test_formulas_are_escaped_unless_that_is_turned_off(sql, tmp_path):
     file = tmp_path / "a.csv"
     query = """select '=1+1' as "@a", -5 b, -1e30 c, e'x\\n=y,"z"' d, '+A1,"' e from range(2)"""
     row = ["=1+1", "-5", "-1e+30", 'x\n=y,"z"', '+A1,"']
-    assert sql.run(query, "--into", file)[0] == 0 and sql.errors.count("--escape-formulas") == 1
+    assert (sql.run(query, "--into", file, "--no-escape-formulas"), sql.errors) == ((0, ""), "")
     assert list(csv.reader(file.read_text().splitlines(True))) == [["@a", *"bcde"], row, row]
-    assert (sql.run(query, "--into", file, "--escape-formulas"), sql.errors) == ((0, ""), "")
+    assert sql.run(query, "--into", file)[0] == 0 and sql.errors.count("--no-escape-formulas") == 1
+    assert sql.rows(f"""select "@a" from '{file}'""") == [["=1+1"]] * 2
     row[0], row[4] = "'=1+1", "'+A1,\""
     assert list(csv.reader(file.read_text().splitlines(True))) == [["'@a", *"bcde"], row, row]
     assert sql.run(query, "--escape-formulas")[0] == 1
