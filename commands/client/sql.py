@@ -29,6 +29,9 @@ def add(parser: argparse.ArgumentParser) -> None:
         help="give a column or a nested field a SQL type, as in data.total=DOUBLE (repeatable)",
     )
     parser.add_argument(
+        "--allow-partial", action="store_true", help="only warn if a column that the query uses loses values"
+    )
+    parser.add_argument(
         "--memory", metavar="SIZE", default="512MB", help="DuckDB's memory, beyond which it uses $TMPDIR (512MB)"
     )
     add_common(parser)

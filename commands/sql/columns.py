@@ -1,7 +1,8 @@
 """Chooses an SQL column type for each field of the loaded values, and warns if a column cannot represent all values.
 
 A field may hold numbers in most records, but `true` in a few. Such rare values of a different type are called outliers
-(`fields.is_few` decides what is rare). The column gets the field's usual type, and the outliers become NULL. DuckDB's
+(`fields.is_few` decides what is rare). The column gets the field's usual type, and the outliers become NULL. That
+is a loss, which fails the query. But among numbers, a string such as "10" is converted, and is no outlier. DuckDB's
 `json_transform` would silently convert outliers instead, for example `true` to 1. So a field with outliers is extracted
 as JSON first, and then converted by a separate expression.
 
@@ -18,6 +19,7 @@ from collections.abc import Callable, Collection
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from client.errors import ClientError
@@ -80,6 +82,8 @@ class ColumnPlanner:
         The condition is true for the field's normal values, and false for its outliers.
         """
         self.warnings: list[str] = []
+        self.losses: list[str] = []
+        """Descriptions of the values that are missing from the columns which the query uses."""
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
         """Chooses a typed column for each field of the loaded values. `root` describes the shape of these values.
@@ -99,7 +103,7 @@ class ColumnPlanner:
     def _plan(self, shape: Shape, path: FieldPath) -> Column:
         is_scalar = not (shape.element or shape.entry)
         if (chosen := self._options.find(self._table, path)) and (is_scalar or _is_nested(chosen)):
-            return self._cast(chosen, path)
+            return self._cast(chosen, path, is_chosen=True)
         if shape.has_unused_default and self._is_used(*path.names) and not path.is_repeated:
             lacking = self._counter.count_rows(f"not json_exists({FIELDS}, {quote(path.json_path, chr(39))})")
             self._warn(lacking, f"without {path}: NULL, because the default of a JSON Schema is not applied")
@@ -113,21 +117,36 @@ class ColumnPlanner:
             return self._plan_json(path)
         if len(kinds) < 2:
             return self._plan_kind(kinds[0], shape, path) if kinds else _JSON
-        if not self._is_used(*path.names) or not (kind := self._choose_kind(shape, path, kinds)):
+        if not self._is_used(*path.names):
             return _JSON
-        self._usual[path] = f"{_kind_of_json('j', shape)} = '{kind}'"
-        inner = self._plan_kind(kind, shape, path)
-        return Column(
-            "JSON", self._bind(lambda j: f"if({_kind_of_json(j, shape)} = '{kind}', {inner.of_json(j)}, null)")
-        )
+        string_types = self._types_of_numeric_strings(shape, path)
+        kind_of = partial(_kind_of_json, shape=shape, converts_strings=bool(string_types))
+        if not (kind := self._choose_kind(shape, path, kinds, kind_of("j"))):
+            return _JSON
+        self._usual[path] = f"{kind_of('j')} = '{kind}'"
+        if kind == "number":
+            inner = self._plan_number(shape.number_types | string_types, path)
+        else:
+            inner = self._plan_kind(kind, shape, path)
+        return Column("JSON", self._bind(lambda j: f"if({kind_of(j)} = '{kind}', {inner.of_json(j)}, null)"))
 
-    def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
+    def _types_of_numeric_strings(self, shape: Shape, path: FieldPath) -> set[str]:
+        """Returns the SQL types of the strings that are numbers, if they and the real numbers are most of a field."""
+        if shape.is_union or not (shape.number_types and shape.has_strings):
+            return set()
+        kind = _kind_of_json("j", shape, converts_strings=False)
+        type_ = f"if({kind} = 'string', {scalar_types.TYPE_OF_NUMERIC_TEXT}, null)"
+        counts = self._counter.count_by(path, f"coalesce({type_}, {kind})")
+        types = counts.keys() & scalar_types.NUMBER_FORMS
+        return types if 2 * sum(counts[each] for each in (*types, "number")) > counts.total() else set()
+
+    def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str], kind_of_j: str) -> str | None:
         """Chooses one kind of value, such as `number` or `object`, for the column of a field that has several kinds.
 
         Normally the most frequent kind is chosen, and values of other kinds become NULL. Returns None if no kind can be
         chosen, for example because too many values would become NULL. The column then gets the SQL type JSON.
         """
-        counts = self._counter.count_by(path, _kind_of_json("j", shape))
+        counts = self._counter.count_by(path, kind_of_j)
         if not counts:
             return kinds[0]
         name, [(kind, _)] = path.names[-1], counts.most_common(1)
@@ -135,7 +154,8 @@ class ColumnPlanner:
         kind = "object" if wants_fields else kind
         odd = counts.total() - counts[kind]
         if kind in kinds and (not odd or wants_fields or (is_few(odd, counts.total()) and not shape.is_union)):
-            self._warn(odd, f"of {path} with a type other than {kind}: NULL in that column")
+            # Only an object has fields, so the query misses nothing in the other values.
+            self._warn(odd, f"of {path} with a type other than {kind}: NULL in that column", is_loss=not wants_fields)
             return str(kind)
         found = ", ".join(pluralize(count, each) for each, count in counts.most_common())
         example = DOUBLE if "number" in counts else TEXT
@@ -149,7 +169,7 @@ class ColumnPlanner:
         if kind == "boolean":
             return Column("BOOLEAN")
         if kind == "number":
-            return self._plan_number(shape, path)
+            return self._plan_number(shape.number_types, path)
         if kind == "string":
             return self._plan_string(shape, path)
         if kind == "array":
@@ -175,8 +195,8 @@ class ColumnPlanner:
             )
         return _JSON
 
-    def _plan_number(self, shape: Shape, path: FieldPath) -> Column:
-        type_ = scalar_types.choose_number_type(shape.number_types, path, self._counter)
+    def _plan_number(self, types: set[str], path: FieldPath) -> Column:
+        type_ = scalar_types.choose_number_type(types, path, self._counter)
         if type_ is None and self._is_used(*path.names):
             self.warnings.append(
                 f"no SQL type holds all numbers of {path}, so they are rounded to DOUBLE. "
@@ -214,14 +234,14 @@ class ColumnPlanner:
                 )
         return Column(TEXT)
 
-    def _cast(self, type_: str, path: FieldPath) -> Column:
+    def _cast(self, type_: str, path: FieldPath, *, is_chosen: bool = False) -> Column:
         if self._is_used(*path.names) and (misfit := scalar_types.describe_misfit(type_)):
             condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
             condition = f"({condition}) and {self._usual.get(path, 'true')}"
-            self._warn(
-                self._counter.count(path, condition),
-                f"of {path} cannot be converted to {type_} exactly: NULL or rounded",
-            )
+            count = self._counter.count(path, condition)
+            lost = f"{condition} and {scalar_types.describe_loss(type_, is_cell=self._origin is Origin.CSV_FILE)}"
+            is_loss = bool(count and not is_chosen and self._counter.count(path, lost))
+            self._warn(count, f"of {path} cannot be converted to {type_} exactly: NULL or rounded", is_loss=is_loss)
         if type_ == TEXT or type_.startswith("DECIMAL") or _is_nested(type_):
             return Column(type_)  # On its way through text, a number with a fraction would become a DOUBLE.
         return Column(TEXT, lambda text: f"try_cast({scalar_types.cast_input(text, type_)} as {type_})")
@@ -277,14 +297,13 @@ class ColumnPlanner:
                     del counts[chosen[-1]]
                 for name, count in counts.items():
                     field_ = quote(str(path.field(name)))
-                    self._warn(
-                        count, f"with the field {field_}, whose name is empty or already in use: it has no column"
-                    )
+                    text = f"with the field {field_}, whose name is empty or already in use: it has no column"
+                    self._warn(count, text, is_loss=bool(is_usable))
         return chosen
 
-    def _warn(self, count: int, text: str) -> None:
+    def _warn(self, count: int, text: str, *, is_loss: bool = False) -> None:
         if count:
-            self.warnings.append(f"{pluralize(count, 'value')} {text}")
+            (self.losses if is_loss else self.warnings).append(f"{pluralize(count, 'value')} {text}")
 
     def _for_each(self, convert: Callable[[str], str]) -> Callable[[str], str]:
         self._variables += 1
@@ -300,11 +319,13 @@ class ColumnPlanner:
         return lambda value: f"{each(f'[{value}]')}[1]"
 
 
-def _kind_of_json(value: str, shape: Shape) -> str:
+def _kind_of_json(value: str, shape: Shape, *, converts_strings: bool) -> str:
     """Returns an SQL expression for the kind of a JSON value: `object`, `array`, `boolean`, `string` or `number`."""
-    is_decimal = f"try_cast({value} ->> '$' as double) is not null" if shape.has_decimals else "false"
+    is_number = f"try_cast({value} ->> '$' as double) is not null" if shape.has_decimals else "false"
+    if converts_strings:
+        is_number += f" or regexp_full_match({value} ->> '$', '{scalar_types.NUMBER_FORMS[DOUBLE]}')"
     return f"""case json_type({value}) when 'OBJECT' then 'object' when 'ARRAY' then 'array' when 'BOOLEAN'
-        then 'boolean' when 'VARCHAR' then if({is_decimal}, 'number', 'string') else 'number' end"""
+        then 'boolean' when 'VARCHAR' then if({is_number}, 'number', 'string') else 'number' end"""
 
 
 def _kinds_of(shape: Shape) -> list[str]:

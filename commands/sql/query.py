@@ -127,10 +127,21 @@ class _Loader:
         context = Context(self._workspace, usage, types)
         try:
             self._load_tables(query, context)
+            self._check_losses(query)
         finally:
             for warning in self._warnings:
                 print(f"WARN {escape(warning)}.", file=sys.stderr)
         return query.text
+
+    def _check_losses(self, query: Query) -> None:
+        losses = [f"{table.name}: {each}" for table in self._tables for each in table.describe_losses()]
+        if losses and not (self._options.allow_partial or query.is_describe):
+            lines = "\n  ".join(["The result would be wrong, because columns would lose values:", *map(escape, losses)])
+            raise ClientError(
+                f"{lines}\nChoose a column's type, as in `--type COLUMN=VARCHAR`, or accept the loss with "
+                "--allow-partial."
+            )
+        self._warnings += losses
 
     def _load_tables(self, query: Query, context: Context) -> None:
         names = {each["table_name"] for each in query.tables}

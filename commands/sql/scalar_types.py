@@ -39,11 +39,18 @@ _TIME_FORMS: Final = {
     "TIMESTAMP": f"{_DATE}[T ]{_CLOCK}",
     "TIMESTAMPTZ": f"{_DATE}[T ]{_CLOCK}(Z|[-+][0-9]{{2}}(:?[0-9]{{2}})?)",
 }
-_CELL_FORMS: Final = {
-    "BOOLEAN": "(?i)true|false",
+NUMBER_FORMS: Final = {
     SMALL: " *(0|-?[1-9][0-9]{0,14}) *",
     WIDE: " *-?[1-9][0-9]* *",
     DOUBLE: r" *-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)? *",
+}
+TYPE_OF_NUMERIC_TEXT: Final = "case {} end".format(
+    " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in NUMBER_FORMS.items())
+)
+"""An SQL expression for the type of the number in the string `x`. It is NULL for other strings, including 007."""
+_CELL_FORMS: Final = {
+    "BOOLEAN": "(?i)true|false",
+    **NUMBER_FORMS,
     HUGE: " *[-+]?[0-9][0-9.,]* *",  # 007, +49 and 1,5 show that the column is not of plain numbers.
     **_TIME_FORMS,
 }
@@ -119,7 +126,7 @@ def describe_misfit(type_: str) -> str | None:
     """
     if type_ in (TEXT, "JSON"):
         return None
-    failed = f"try_cast({cast_input('x', type_)} as {type_}) is null"
+    failed = describe_loss(type_)
     if type_.startswith("DECIMAL") or type_.endswith(("INT", "INTEGER")):
         return f"{failed} or {_SCALE} > {scale_of(type_)}"
     if type_ == "DATE":
@@ -130,6 +137,12 @@ def describe_misfit(type_: str) -> str | None:
         is_rounded = f"try_cast(x as hugeint) != try_cast(try_cast(x as {type_}) as hugeint)"
         return f"{failed} or (regexp_full_match(x, '-?[0-9]+') and {is_rounded})"
     return failed
+
+
+def describe_loss(type_: str, *, is_cell: bool = False) -> str:
+    """Returns an SQL condition that is true if the text `x` would become NULL. A CSV cell such as NA means that."""
+    failed = f"try_cast({cast_input('x', type_)} as {type_}) is null"
+    return f"{failed} and not {_NULL_MARKER}" if is_cell else failed
 
 
 def cast_input(text: str, type_: str) -> str:

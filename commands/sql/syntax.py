@@ -81,6 +81,7 @@ class Query:
             if each["show_type"] == "SHOW"
         ]
         self.table_functions = [each["function"] for each in self.nodes if each.get("type") == "TABLE_FUNCTION"]
+        self.is_describe = any(each.get("type") == "SHOW_REF" and each["show_type"] != "SUMMARY" for each in self.nodes)
         self.lists_tables = any(each["show_type"] != "SHOW" for each in shown) or any(
             each["schema_name"].lower() == "information_schema" for each in self.tables
         )

@@ -46,6 +46,7 @@ class Table:
         self._check = shapes.compile_check(self.shape)
         self._misses = 0
         self._warnings: list[str] = []
+        self._losses: list[str] = []
         self._source = ""
 
     def all_fit(self, values: list[Data]) -> bool:
@@ -87,13 +88,17 @@ class Table:
         counter = FieldCounter(db, source)
         planner = ColumnPlanner(self.name, self._origin, counter, self._context.usage, self._context.types)
         fields = planner.plan(self.shape, META if self._meta else ())
-        self._warnings, self._source = planner.warnings, source
+        self._warnings, self._losses, self._source = planner.warnings, planner.losses, source
         if fields and (count := counter.count_rows("not is_object")):
             self._warnings.insert(0, f"{pluralize(count, 'value')} with no JSON object: NULL in all fields")
         columns = [f"unnest({fields})"] * bool(fields) + self._meta
         select = f"select {', '.join(columns or ['null as _value'])} from {source}"
         db.execute(f"create or replace view main.{quote(self.name)} as {select}")
         return select, source
+
+    def describe_losses(self) -> Iterator[str]:
+        """Yields descriptions of the values that are missing from the columns which the query uses."""
+        yield from self._losses
 
     def describe_problems(self) -> Iterator[str]:
         """Yields the warnings about this table. For example, a column's SQL type may be unable to represent all loaded

@@ -89,9 +89,18 @@ class TopicTable(Table):
                         where key_bytes is not null group by all) group by key_bytes)""")
         return select, source
 
-    def describe_problems(self) -> Iterator[str]:
+    def describe_losses(self) -> Iterator[str]:
+        yield from self._describe_undecoded(are_lost=True)
+        yield from super().describe_losses()
+
+    def _describe_undecoded(self, *, are_lost: bool) -> Iterator[str]:
+        uses_fields = any(self._context.usage.uses([name]) for name in self.shape.fields or ())
         for (part, cause), count in self._undecoded.items():
-            yield f"{pluralize(count, part)} not decoded{cause}"
+            if are_lost == (part == "value" and uses_fields):
+                yield f"{pluralize(count, part)} not decoded{cause}"
+
+    def describe_problems(self) -> Iterator[str]:
+        yield from self._describe_undecoded(are_lost=False)
         if self._versions_error and len(self._resolutions) > 1:
             yield (
                 f"defaults and aliases are not applied, because the schema versions are unknown: {self._versions_error}"

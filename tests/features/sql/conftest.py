@@ -41,10 +41,15 @@ class Sql:
         out, self.errors = self._capsys.readouterr()
         return code, out
 
-    def rows(self, query, **decoding):
-        code, out = self.run(query)
+    def rows(self, query, *options, **decoding):
+        code, out = self.run(query, *options)
         assert code == 0, self.errors
         return [list(json.loads(line, **decoding).values()) for line in out.splitlines()]
+
+    def partial_rows(self, query, **decoding):
+        """Returns the rows of a query that fails without --allow-partial."""
+        assert self.run(query) == (1, "") and "--allow-partial" in self.errors
+        return self.rows(query, "--allow-partial", **decoding)
 
     @contextmanager
     def producer(self, topic, partitions=1, **settings):

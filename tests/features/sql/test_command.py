@@ -25,14 +25,16 @@ def test_types_come_from_all_values(sql):
     sql.fill("types", [*[early] * 3000, last])
     assert sql.rows("select sum(sum), max(wide), count(list[1].a) from types") == [[3000.4, 2**64 + 1, 1]]
     assert sql.errors == ""
-    assert sql.rows("select mixed, lossy from types where _offset > 2999", parse_float=Decimal) == [[None, 2**53 + 1]]
+    assert sql.partial_rows("select mixed, lossy from types where _offset > 2999", parse_float=Decimal) == [
+        [None, 2**53 + 1]
+    ]
     assert sql.errors == "WARN types: 1 value of mixed with a type other than number: NULL in that column.\n"
 
 
 def test_values_and_fields_that_do_not_fit_are_counted(sql):
     odd = [b"plain", b"[1]", b'{"n": ', b'{"x": "\xff"}', b"", b"\0\0\0\x7f\x7fx"]
     sql.fill("odd", [b'{"n": 1, "id": 1, "ID": 2, "_time": 3}', b' {"n": 2, "a\\"b": 1}', None, *odd])
-    assert sql.rows("select count(*), sum(n), count(_value) from (from odd)") == [[9, 3, 8]]
+    assert sql.partial_rows("select count(*), sum(n), count(_value) from (from odd)") == [[9, 3, 8]]
     assert "odd: 6 values with no JSON object" in sql.errors
     assert "odd: 1 value not decoded" in sql.errors
     assert [f'1 value with the field "{name}"' in sql.errors for name in ("id", "ID", "_time")] == [False, True, True]
@@ -51,7 +53,7 @@ def test_logical_types_and_a_schema_that_changed(sql):
     )
     value = {"day": date(2024, 2, 29), "at": datetime(2024, 2, 29, 23, 30, tzinfo=UTC)}
     sql.fill("logical", [old(value, context), new({**value, "next": value, "at": 2**62}, context)])
-    found = sql.rows("""select day + 1, hour("at"), next->>'day' from logical order by _offset""")
+    found = sql.partial_rows("""select day + 1, hour("at"), next->>'day' from logical order by _offset""")
     assert found == [["2024-03-01", 23, None], ["2024-03-01", None, "2024-02-29"]]
     assert "1 value of at cannot be converted to TIMESTAMPTZ" in sql.errors
 

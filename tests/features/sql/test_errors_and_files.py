@@ -89,7 +89,9 @@ def test_a_json_file_is_read_like_a_topic(sql, tmp_path):
     file = tmp_path / "a.json"
     values = [{"n": n, "day": "2026-01-31", "other": "01-02-2026"} for n in (9, 100, 5, "x")]
     file.write_text(json.dumps(values, indent=2), "utf-16")
-    assert sql.rows(f"select max(n), max(day) + 1, max(other) from '{file}'") == [[100, "2026-02-01", "01-02-2026"]]
+    assert sql.partial_rows(f"select max(n), max(day) + 1, max(other) from '{file}'") == [
+        [100, "2026-02-01", "01-02-2026"]
+    ]
     assert "1 value of n with a type other than" in sql.errors
 
 

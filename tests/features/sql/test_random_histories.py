@@ -17,7 +17,7 @@ PROMOTIONS = {
 }
 
 
-def check_column(sql, topic, column, values):
+def check_column(sql, topic, column, values, *options):
     """`values` has the column's value at each offset."""
     known = [each for each in values if each is not None]
     is_text = isinstance(known[0], str)
@@ -28,7 +28,7 @@ def check_column(sql, topic, column, values):
     query = f"select min({column}), max({column}), count(*) filter ({column} > {literal}), {other}, {ordered}"
     order = sorted(range(len(values)), key=lambda at: (values[at] is None, values[at] or type(pivot)()))
     expected = sum(each.startswith("B") for each in known) if is_text else sum(known)
-    assert sql.rows(f"{query} from {topic}") == [
+    assert sql.rows(f"{query} from {topic}", *options) == [
         [min(known), max(known), sum(each > pivot for each in known), expected, order]
     ], column
 
@@ -114,8 +114,8 @@ def test_a_few_odd_records_do_not_change_the_answers_about_the_others(sql, seed)
         record, odd = records[at], draw.choice([True, [1], {"a": 1}])
         target, name, value, lost = draw.choice(
             [
-                (record, "n", draw.choice([odd, "5000000"]), "n"),
-                (record["data"], "x", draw.choice([odd, "1e9"]), "x"),
+                (record, "n", draw.choice([odd, "5 million"]), "n"),
+                (record["data"], "x", draw.choice([odd, "0x1e9"]), "x"),
                 (record["data"]["items"][0], "s", draw.choice([odd, 7]), "s"),
                 (record["data"], "items", "B", "s"),
                 (record, "data", draw.choice(["text", 5, []]), "xs"),
@@ -127,6 +127,6 @@ def test_a_few_odd_records_do_not_change_the_answers_about_the_others(sql, seed)
             columns[each][at] = None
     sql.fill(topic, map(json.dumps, records))
     for column, values in zip(("n", "data.x", "data.items[1].s"), columns.values(), strict=True):
-        check_column(sql, topic, column, values)
+        check_column(sql, topic, column, values, "--allow-partial")
         assert "NULL" in sql.errors or None not in values
         assert "mixed" not in sql.errors

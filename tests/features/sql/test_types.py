@@ -13,23 +13,34 @@ def fill(sql, topic, *values):
 
 def test_odd_values_at_any_depth_are_null_and_counted(sql):
     usual = [{"data": {"n": n, "tags": [n], "on": True, "name": "a"}} for n in (9, 100, 20)]
-    fill(sql, "nested", *usual, {"data": "text"}, {"data": {"n": "500", "tags": [True, 7], "on": 1, "name": 5}})
-    found = sql.rows("select max(data.n), max(list_max(data.tags)), count(data.on), max(data.name) from nested")
+    fill(sql, "nested", *usual, {"data": "text"}, {"data": {"n": "many", "tags": [True, 7], "on": 1, "name": 5}})
+    found = sql.partial_rows("select max(data.n), max(list_max(data.tags)), count(data.on), max(data.name) from nested")
     assert found == [[100, 100, 3, "a"]]
     assert sql.errors.count("1 value of data") == 5
     assert sql.rows("select data is null from nested where _offset = 3") == [[True]]
-    assert sql.rows("select min(data.n) from nested") == [[9]] and "data.name" not in sql.errors
+    assert sql.partial_rows("select min(data.n) from nested") == [[9]] and "data.name" not in sql.errors
+
+
+def test_numbers_in_strings_are_converted_and_a_loss_fails_the_query(sql):
+    rows = [{"n": 10, "part": 1, "big": 1, "odd": 1}] * 9
+    fill(sql, "totals", *rows, {"n": "10", "part": "0.5", "big": str(2**64 + 1), "odd": "007"})
+    assert (sql.rows("select sum(n), sum(part), max(big) from totals"), sql.errors) == ([[100, 9.5, 2**64 + 1]], "")
+    query = "select sum(odd) n from totals"
+    assert sql.run(query) == (1, "") and "1 value of odd with a type other than number" in sql.errors
+    assert sql.run(query, "--allow-partial") == (0, '{"n":9}\n') and "1 value of odd" in sql.errors
+    assert sql.run(query, "--type", "odd=BIGINT") == (0, '{"n":16}\n')
+    assert sql.run("describe totals")[0] == 0
 
 
 def test_a_mixed_column_gets_a_warning_whose_option_works(sql):
-    fill(sql, "mixed", *({"a": {"n": n}, "b": 1} for n in (9, "100", 20, "3.5", "none", 1)))
-    assert (sql.rows("select sum(b) from mixed"), sql.errors) == ([[6]], "")
+    fill(sql, "mixed", *({"a": {"n": n}, "b": 1} for n in (9, "100", 20, "3.5", "none", 1, "x", "y")))
+    assert (sql.rows("select sum(b) from mixed"), sql.errors) == ([[8]], "")
     sql.rows("select max(a.n) from mixed")
-    assert "a.n has mixed types (3 numbers, 3 strings)" in sql.errors and "`--type a.n=DOUBLE`" in sql.errors
+    assert "a.n has mixed types (5 strings, 3 numbers)" in sql.errors and "`--type a.n=DOUBLE`" in sql.errors
     assert sql.run("select max(a.n) n from mixed", "--type", "a.n=DOUBLE") == (0, '{"n":100.0}\n')
-    assert sql.errors == "WARN mixed: 1 value of a.n cannot be converted to DOUBLE exactly: NULL or rounded.\n"
+    assert sql.errors == "WARN mixed: 3 values of a.n cannot be converted to DOUBLE exactly: NULL or rounded.\n"
     assert sql.run("select min(a.n) n from mixed", "--type", "mixed.A.n=int") == (0, '{"n":1}\n')
-    assert "2 values of a.n cannot be converted to INTEGER" in sql.errors
+    assert "4 values of a.n cannot be converted to INTEGER" in sql.errors
     for option, cause in ("bb=int", "no such field; did you mean b?"), ("b=integr", "expected a SQL type"):
         assert sql.run("from mixed", "--type", option)[0] == 1 and cause in sql.errors
 
@@ -57,7 +68,7 @@ def test_numbers_in_strings_never_sort_without_a_warning(sql, query, is_sorted):
 
 def test_the_most_frequent_spelling_gets_the_column(sql):
     fill(sql, "logs", {"Level": "x", "a": {"N": 1}}, *({"level": "info", "a": {"n": n}} for n in (9, 100)))
-    assert sql.rows("select count(level), max(a.n) from logs") == [[2, 100]]
+    assert sql.partial_rows("select count(level), max(a.n) from logs") == [[2, 100]]
     assert '1 value with the field "Level"' in sql.errors and '1 value with the field "a.N"' in sql.errors
 
 
@@ -67,7 +78,7 @@ def test_a_wide_object_and_extreme_numbers_keep_numeric_order(sql):
         {"m": {**wide, "n": n}, "id": 2**60 + n, "far": far} for n, far in ((9, 1e300), (100, 2**60), (5, 1e-300))
     ]
     fill(sql, "extreme", *values, {"id": 10**50})
-    assert sql.rows("select max(m.n), max(id), max(far) from extreme") == [[100, 2**60 + 100, 1e300]]
+    assert sql.partial_rows("select max(m.n), max(id), max(far) from extreme") == [[100, 2**60 + 100, 1e300]]
     assert (
         "1 value of id cannot be converted to DECIMAL(38,0)" in sql.errors
         and "numbers of far, so they are rounded" in sql.errors
@@ -86,7 +97,7 @@ def test_json_schema_gives_times_and_maps_their_types(sql):
     ]
     sql.fill_with_schemas("formats", "JSON", [(json.dumps({"type": "object", "properties": properties}), values)])
     query = """select max("date") + 1, arg_max(_offset, "time"), hour(max("date-time")), max(m.a), sum("any")"""
-    assert sql.rows(f"{query}, count(unit) from formats") == [["2026-02-01", 1, 9, 100, 1, 0]]
+    assert sql.partial_rows(f"{query}, count(unit) from formats") == [["2026-02-01", 1, 9, 100, 1, 0]]
     assert "1 value of date cannot be converted to DATE" in sql.errors and "2 values without unit" in sql.errors
 
 
