@@ -103,17 +103,18 @@ class StandaloneConsumer:
 
         Raises ReadRefusedError if reading cannot continue.
         """
-        while True:
-            for found in self._found:
-                return found
-            if not self._fetched:
-                try:
-                    self._fetched.extend(self._reader.read(timeout_s))
-                except ClientError as error:
-                    raise ReadRefusedError(ErrorCode.UNKNOWN_SERVER_ERROR, escape(str(error))) from None
-                if not self._fetched:
-                    return None
+        if (found := self._next_found()) is not None:
+            return found
+        try:
+            self._fetched.extend(self._reader.read(timeout_s))
+        except ClientError as error:
+            raise ReadRefusedError(ErrorCode.UNKNOWN_SERVER_ERROR, escape(str(error))) from None
+        return self._next_found()
+
+    def _next_found(self) -> Records | Failure | None:
+        while (found := next(self._found, None)) is None and self._fetched:
             self._found = self._found_in(self._fetched.popleft())
+        return found
 
     def partitions(self) -> list[TopicPartition]:
         """Returns all partitions of the cluster. Raises ClientError."""

@@ -52,7 +52,16 @@ def test_a_search_that_reaches_its_limit_warns_only_of_missing_records(tools, mo
 
 
 def test_the_end_still_counts_offsets(tools):
-    assert tools.consume_values(filled(tools, "transactions"), "-u", -2) == [1, 2, 3, 1, 2, 3, 1, 2]
+    assert tools.consume_values(filled(tools, "transactions"), "-u", -2, "--read-uncommitted") == [
+        1,
+        2,
+        3,
+        1,
+        2,
+        3,
+        1,
+        2,
+    ]
 
 
 def test_a_range_of_times_has_all_its_records_or_a_warning(tools):
