@@ -18,7 +18,7 @@ from client.errors import ClientError, RefusedError
 from client.topics import CREATION_S, partitions_to_write
 from commands.arguments import client_of, output_format, usage_error
 from commands.records.delivery_report import COLUMNS, DeliveryReport
-from commands.records.expiry_warning import ExpiryWarning
+from commands.records.expiry_check import ExpiryCheck
 from commands.records.file_options import add_input, check_file_options
 from commands.records.json_input import is_json, value_records, whole_records
 from commands.records.options import (
@@ -93,7 +93,9 @@ def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-z", "--compression", choices=CODECS, help="how records are compressed")
     parser.add_argument("--acks", choices=ACKS, help="how many replicas must acknowledge a record (all)")
     parser.add_argument(
-        "--force", action="store_true", help="write even if the stored records have a schema or another partitioner"
+        "--force",
+        action="store_true",
+        help="write even records that have expired, or lack the schema or partitioner of the stored ones",
     )
     add_input(parser)
     add_encoding(parser)
@@ -151,7 +153,7 @@ class Destinations:
         self._checks = RecordChecks(client, options, has_default_partitioner=is_default)
         self._is_batch_size_chosen = "batch.size" in settings
         topic_settings = TopicSettings(client)
-        self._expiry = ExpiryWarning(topic_settings)
+        self._expiry = None if options.force else ExpiryCheck(topic_settings)
         self._limits = SizeLimits(topic_settings, is_compressed=settings.get("compression.type", "none") != "none")
         self._partitions: dict[str, int] = {}
 
@@ -176,8 +178,8 @@ class Destinations:
                 f"it is for partition {record.partition}, and {escape(topic)} has only {self._partitions[topic]} "
                 f"(numbered from 0): create the topic with more, or leave it to the key by `-p {ANY}`"
             )
-        if record.timestamp is not None:
-            self._expiry.check(topic, record.timestamp)
+        if record.timestamp is not None and self._expiry is not None:
+            self._expiry.check(topic, record.timestamp, record.topic)
         return topic
 
     def _count(self, topic: str) -> int:

@@ -113,7 +113,7 @@ class RecordChecks:
                 "chooses. In another partition, a key's records are out of order, and its tombstone deletes nothing. "
                 "To choose the same, add -X partitioner=consistent_random"
             )
-            _refuse_or_warn(text, is_certain=found.is_certain)
+            refuse_or_warn(text, is_certain=found.is_certain)
         self._checked_partitions.add(topic)
 
     def _check_key(self, keys: Source, record: ProducerRecord) -> None:
@@ -165,7 +165,7 @@ class RecordChecks:
                         warn(_describe_plain(original, "have", _subject_option(original)))
             return
         is_certain = needs_schema(sample, source, self._decoder)
-        _refuse_or_warn(_describe_plain(source, "have", options), is_certain=is_certain)
+        refuse_or_warn(_describe_plain(source, "have", options), is_certain=is_certain)
 
     def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
         """Refuses a key that is not encoded with the schema that a header of its record names.
@@ -176,7 +176,7 @@ class RecordChecks:
         error = self._find_error(keys, record)
         if error is not None and not isinstance(error, UnknownSchemaError):
             text = f"a header names the schema of a key, but {error}. To encode keys, add {_subject_option(keys)}"
-            _refuse_or_warn(text, is_certain=bool(schema_header("key", record.headers)))
+            refuse_or_warn(text, is_certain=bool(schema_header("key", record.headers)))
 
     def _check_encoded_key(self, keys: Source, record: ProducerRecord) -> None:
         stored = (each for _, each in (*self._sample(keys.topic, EARLIEST), *self._sample(keys.topic)))
@@ -232,7 +232,7 @@ def _has_explicit_bytes(options: argparse.Namespace, item: Item) -> bool:
     return any(isinstance(each, Field) and each.item is item and each.form for each in parts)
 
 
-def _refuse_or_warn(text: str, *, is_certain: bool) -> None:
+def refuse_or_warn(text: str, *, is_certain: bool) -> None:
     if is_certain:
         raise ClientError(f"{escape(text)}\n{_FORCE}.")
     warn(text)

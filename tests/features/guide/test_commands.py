@@ -125,10 +125,9 @@ def test_a_message_is_sent_read_and_copied(shell):
 
 
 @pytest.mark.extended
-def test_old_records_get_a_warning_and_replayed_ones_a_new_time(shell):
+def test_replayed_records_get_a_new_time(shell):
     shell.run("barnabas topic create orders-dlt -c retention.ms=-1")
     produce = """echo '{"value": "old", "timestamp": 1000}' | barnabas produce -f json"""
-    assert "older than the retention.ms" in shell.run(f"{produce} weekly").stderr
     assert shell.run(f"{produce} orders-dlt").stderr == ""
     shell.run(blocks("develop/commands", "Replaying a dead letter topic", "sh")[0])
     assert int(shell.run("barnabas consume orders -e -f %T").stdout) > 1000

@@ -48,7 +48,9 @@ def read_default_retention(node):
 
 
 def write_old_record(node, topic, *options):
-    node.run("produce", topic, *options, "-f", "%T %v\n", stdin=f"{int(time.time() * 1000) - MONTH_MS} old\n")
+    node.run(
+        "produce", topic, *options, "--force", "-f", "%T %v\n", stdin=f"{int(time.time() * 1000) - MONTH_MS} old\n"
+    )
 
 
 def test_from_a_backup_without_settings_to_three_nodes(nodes, tmp_path):

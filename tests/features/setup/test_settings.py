@@ -46,7 +46,7 @@ def test_settings_survive_a_join_and_a_restore(nodes, tmp_path, monkeypatch):
     with first.file.open("a") as file:
         print(*(f"{key}={value}" for key, value in carried.items()), SECRET, "broker.rack=a", sep="\n", file=file)
     first.run("service", "restart")
-    first.run("produce", "ledger", "-f", "%T %v\n", stdin="1000 old\n")
+    first.run("produce", "ledger", "--force", "-f", "%T %v\n", stdin="1000 old\n")
     (tmp_path / "secrets").write_text(SECRET)
 
     check_reports(first, carried, monkeypatch)

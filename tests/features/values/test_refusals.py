@@ -91,3 +91,15 @@ def test_numbers_that_look_like_schema_ids_stop_nothing(tools):
     fill_plainly(tools, topic, [{"key": number, "value": number}] * 5)
     tools.run("produce", topic, "b", "-k", "b")
     assert tools.warnings == ""
+
+
+def test_a_record_that_retention_would_delete_is_refused(tools):
+    archive, weekly, copy = tools.new_topic(config={"retention.ms": "-1"}), tools.new_topic(), tools.new_topic()
+    line = '{"topic": "%s", "value": "old", "timestamp": 1000}'
+    tools.produce_lines(copy, line % archive, code=1)
+    assert "older than the retention.ms" in tools.warnings and tools.broker.records(copy) == []
+    for option in ("--force", "--new-timestamps"):
+        tools.produce_lines(copy, line % archive, option)
+        assert tools.warnings == ""
+    tools.produce_lines(copy, line % weekly)
+    assert "older than the retention.ms" in tools.warnings
