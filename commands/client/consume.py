@@ -246,7 +246,7 @@ def _is_queue(client: Client, group: str) -> bool:
 
 def _consume_queue(options: argparse.Namespace) -> int:
     from client.share_consumer import Acknowledgement
-    from commands.records.queue_isolation import QueueIsolationCheck, share_isolation_command
+    from commands.records.queue_isolation import AbortedFilter, share_isolation_command
     from commands.records.share_read_loop import QueueOptions, ShareReadLoop, ensure_share_group
 
     if options.partitions or options.offset not in (None, START, END) or options.until not in (None, END):
@@ -264,9 +264,10 @@ def _consume_queue(options: argparse.Namespace) -> int:
     outcome = Acknowledgement[(options.ack or "accept").upper()]
     queue = QueueOptions(options.queue, {each.topic for each in partitions}, outcome, options.until is not None)
     client = client_of(options, TIMES)
-    if settings["isolation.level"] == READ_COMMITTED:
-        output = output.observed_by(QueueIsolationCheck(client, options.queue).observe)
-    return _read(ShareReadLoop(client, queue, output.print_records, options.num), output)
+    with AbortedFilter(client, options.queue) as aborted:
+        if settings["isolation.level"] == READ_COMMITTED:
+            queue = queue._replace(is_aborted=aborted.is_aborted)
+        return _read(ShareReadLoop(client, queue, output.print_records, options.num), output)
 
 
 def _partitions(client: Client, selection: Selection) -> list[TopicPartition]:

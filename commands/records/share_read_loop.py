@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from copy import copy
 from typing import Any, Final, NamedTuple
 
@@ -44,6 +44,8 @@ class QueueOptions(NamedTuple):
     ends_when_drained: bool = False
     rejects_unprintable: bool = False
     """Whether an unprintable record is rejected. If False, such a record ends the command."""
+    is_aborted: Callable[[Records], bool] | None = None
+    """A function that tells the batches to leave out, if the share group also delivers aborted ones."""
 
 
 class ShareReadLoop(ReadLoop):
@@ -105,6 +107,14 @@ class ShareReadLoop(ReadLoop):
             raise ClientError(f"{partition}: {error}") from None
         if gaps:
             self._due.setdefault(partition, {}).update(dict.fromkeys(gaps, Acknowledgement.GAP))
+
+    def wanted(self, records: Records) -> Records:
+        if self._queue.is_aborted is None or not self._queue.is_aborted(records):
+            return records
+        # A rejected record could become a dead letter, which is an ordinary record.
+        outcome = Acknowledgement.ACCEPT if self._queue.outcome is Acknowledgement.REJECT else self._queue.outcome
+        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), outcome))
+        return records.part(0, 0)
 
     def text_of(self, records: Records) -> bytes:
         try:

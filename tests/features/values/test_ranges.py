@@ -102,7 +102,7 @@ def test_aborted_records_are_left_out_unless_they_are_asked_for(tools):
             client.begin_transaction()
             send(client, topic, numbered(number))
             end()
-    for options in (["-n", 2], ["-n", 2, "-g", new_name()]):
+    for options in (["-n", 2], ["-n", 2, "-g", new_name()], ["-n", 2, "-q", new_name()]):
         assert (tools.consume_values(topic, *options), tools.warnings) == ([1, 3], "")
     for options in ([], ["-g", new_name()], ["-q", new_name()]):
         assert (tools.consume_values(topic, "-n", 3, "--read-uncommitted", *options), tools.warnings) == ([1, 2, 3], "")
@@ -110,12 +110,22 @@ def test_aborted_records_are_left_out_unless_they_are_asked_for(tools):
     line = f"kafka-console-consumer --topic {topic} --from-beginning --max-messages 3"
     assert Commands(tools.broker.bootstrap_servers).text(line).split() == ["1", "2", "3"]
 
-    group = new_name()
-    assert tools.run("consume", topic, "-n", 3, "-q", group, "-f", "%v", code=1) == "1"
-    assert "share.isolation.level=read_committed" in tools.warnings and "--read-uncommitted" in tools.warnings
     for level, values in (("read_committed", [1, 3]), ("read_uncommitted", [1, 2])):
         tools.broker.configure_group(group := new_name(), {"share.isolation.level": level})
         assert (tools.consume_values(topic, "-n", 2, "-q", group), tools.warnings) == (values, "")
+
+
+def test_a_queue_prints_no_record_of_an_open_transaction(tools, monkeypatch):
+    topic, group = timed(tools, 1), new_name()
+    with tools.stock_producer(is_transactional=True) as client:
+        client.begin_transaction()
+        send(client, topic, numbered(2))
+        with monkeypatch.context() as patch:
+            patch.setattr("commands.records.queue_isolation.WAIT_S", 0)
+            assert tools.run("consume", topic, "-n", 2, "-q", group, "-f", "%v", code=1) == "1"
+        assert "share.isolation.level=read_committed" in tools.warnings and "--read-uncommitted" in tools.warnings
+        client.commit_transaction()
+    assert tools.consume_values(topic, "-n", 1, "-q", group) == [2]
 
 
 @pytest.mark.parametrize("has_group", [False, True])
