@@ -94,7 +94,7 @@ def test_numbers_that_look_like_schema_ids_stop_nothing(tools):
 
 
 def test_a_record_that_retention_would_delete_is_refused(tools):
-    archive, weekly, copy = tools.new_topic(config={"retention.ms": "-1"}), tools.new_topic(), tools.new_topic()
+    archive, weekly, copy = (tools.new_topic(config={"retention.ms": str(ms)}) for ms in (-1, 604_800_000, 604_800_000))
     line = '{"topic": "%s", "value": "old", "timestamp": 1000}'
     tools.produce_lines(copy, line % archive, code=1)
     assert "older than the retention.ms" in tools.warnings and tools.broker.records(copy) == []

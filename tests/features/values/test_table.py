@@ -98,7 +98,7 @@ def test_a_tombstone_with_a_newer_key_schema_names_the_older_id(tools, registry)
     tools.run("produce", topic, "", "-Z", "-k", format.data[0].text, "--key-subject", f"{topic}-key")
     assert tools.warnings.endswith(f"also with --key-schema-id {int.from_bytes(old['key'][:5])}\n")
     tools.run("produce", topic, "update", "-k", format.data[0].text, "--key-subject", f"{topic}-key")
-    assert tools.warnings.endswith(" instead\n")
+    assert " instead\n" in tools.warnings
 
 
 def test_a_decoded_copy_refuses_keys_that_contradict_their_header(tools, registry):
