@@ -38,8 +38,7 @@ class BackupStatus(NamedTuple):
     age_ms: int | None = None
     """The age of the backup: the time that has passed since `current_ms`.
 
-    The broker measures the age itself, so the client's clock does not matter. None if the broker's release is too old
-    to report it.
+    The broker measures the age itself, so the client's clock does not matter.
     """
     proven_point: int | None = None
     proven_age_ms: int | None = None
@@ -47,10 +46,9 @@ class BackupStatus(NamedTuple):
     """The time since the last successful check of the backup. If no check has succeeded, this is the broker's
     uptime."""
 
-    def age_s(self, now_ms: int) -> float | None:
-        if self.age_ms is not None:
-            return self.age_ms / 1000
-        return None if self.current_ms is None else max(now_ms - self.current_ms, 0) / 1000
+    @property
+    def age_s(self) -> float | None:
+        return None if self.age_ms is None else self.age_ms / 1000
 
 
 def backup_status(brokers: Iterable[Mapping[str, str]]) -> BackupStatus | None:

@@ -5,8 +5,7 @@ original cluster, it would win the next election, and roll that cluster back to 
 
 To prevent that, each restore has its own id, which is called a *generation*. On each connection to a controller, both
 nodes use the private API to name the generation that their data comes from. They reject each other only if both
-generations are known and differ. Apache Kafka, earlier releases and a newly formatted node name no generation, and are
-always accepted.
+generations are known and differ. Apache Kafka and a newly formatted node name no generation, and are always accepted.
 """
 
 from __future__ import annotations

@@ -189,7 +189,7 @@ def _status_of_cluster(options: argparse.Namespace) -> int:
         "reason": status.reason or None,
         "point": status.point,
         "time": time_text(status.point_ms),
-        "age_s": status.age_s(_now_ms()),
+        "age_s": status.age_s,
         "proven_point": status.proven_point,
         "proven_age_s": None if status.proven_age_ms is None else status.proven_age_ms / 1000,
     }

@@ -87,16 +87,6 @@ def test_an_upgrade_changes_only_the_lifetime_of_the_key_stores():
     subprocess.run(["openssl", "verify", "-x509_strict", "-CAfile", CA, *STORES], check=True)
 
 
-@pytest.mark.extended
-def test_the_release_continues_with_new_volumes():
-    run_service()
-    STORES[0].unlink()
-    before = read_volumes()
-    run_released_service()
-    assert before.items() <= read_volumes().items()
-    read_certificate(STORES[0]).verify_directly_issued_by(read_certificate(CA))
-
-
 @pytest.mark.parametrize("create_volumes", ORIGINS)
 def test_clients_log_in_at_a_node_that_keeps_running(create_volumes, tmp_path, monkeypatch):
     node = BarnabasNode(tmp_path / "node")

@@ -53,7 +53,7 @@ def status_of(snapshot: Snapshot) -> BackupStatus | None:
 def age_text(snapshot: Snapshot) -> str | None:
     """Returns the age of the backup as text for a message. None if the cluster has no backup."""
     status = status_of(snapshot)
-    age_s = None if status is None else status.age_s(snapshot.taken_ms)
+    age_s = None if status is None else status.age_s
     return None if age_s is None else duration_text(round(age_s))
 
 
@@ -104,7 +104,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     status = status_of(snapshot)
     if status is None:
         return
-    age_s = status.age_s(snapshot.taken_ms)
+    age_s = status.age_s
     interval_s = max(int(each.configs.get(INTERVAL, 0)) for each in snapshot.brokers) / 1000
     is_late = age_s is None or age_s > interval_s + LATE_S
     if status.state in (OK, STARTING) and not is_late:

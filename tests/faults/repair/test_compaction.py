@@ -173,7 +173,7 @@ async def test_each_replaced_file_has_its_own_name_and_goes_with_its_topic(clust
     folder = cluster.folder(1)
     names = [each.rpartition("/")[2] for each in folder.files("replaced.deleted")]
     assert sum(each.startswith(f"{0:020}") for each in names) > 1
-    assert all(re.fullmatch(r"\d{20}\.[a-z]+\.deleted", each) for each in names), "release 0.2.0 would keep it"
+    assert all(re.fullmatch(r"\d{20}\.[a-z]+\.deleted", each) for each in names), "a start would not delete it"
     assert foreign_names(folder.disk.list_dir(folder.path)) == []
     await cluster.damage("killed", lambda: None)
     assert not cluster.log(1).holes and len(folder.files("replaced.deleted")) < len(names)

@@ -14,10 +14,10 @@ from tests.unit.admin.diagnosis.healthy import NOW_MS, healthy
 def with_backup(state, age_s, interval_s=5, proven_ms=-1, unproven_ms=-1):
     """The last point is a day older than the age, as in an idle cluster. The first broker has just started."""
     snapshot = healthy()
-    times = (-1, -1) if age_s is None else (NOW_MS - 86_400_000, NOW_MS - 1000 * age_s)
+    times = (-1, -1, -1) if age_s is None else (NOW_MS - 86_400_000, NOW_MS - 1000 * age_s, 1000 * age_s)
     for number, broker in enumerate(snapshot.brokers):
-        values = (state, "the reason", 7, *times) if number else ("starting", "", 0, -1, -1)
-        values += (-1, 0, proven_ms, unproven_ms)
+        values = (state, "the reason", 7, *times) if number else ("starting", "", 0, -1, -1, -1)
+        values += (0, proven_ms, unproven_ms)
         broker.configs |= dict(zip((*CLUSTER_KEYS, INTERVAL), map(str, (*values, 1000 * interval_s)), strict=True))
     return snapshot
 
