@@ -8,6 +8,7 @@ from typing import Final
 
 from admin.acl_syntax import kind_word, name_word, operation_word
 from admin.ineffective_acls import AclChecker
+from admin.logins import has_logins
 from admin.quotas import find_ineffective_names, format_entity, format_quota
 from admin.revocation import check_not_built_in
 from client.acls import EVERYTHING, Entry, Pattern, create_all_acls, describe_acls
@@ -20,6 +21,7 @@ from commands.cluster_file.changes import Change, Plan
 from commands.cluster_file.declarations import Acls, Quotas, User
 from commands.cluster_file.history import acls_digest, user_digest
 from common.listing import some_of
+from config import authorizer
 from protocol.acls import WILDCARD, Operation, Permission, ResourceType
 from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
@@ -103,15 +105,14 @@ def existing_acls(client: Client) -> dict[Pattern, list[Entry]] | None:
         return None
 
 
-def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], plan: Plan) -> None:
+def plan_acls(
+    client: Client, wanted: Sequence[Acls], users: Collection[str], plan: Plan, running_brokers: Sequence[int] | None
+) -> None:
     if not (wanted or users):
         return
     if (existing := existing_acls(client)) is None:
         if wanted:
-            plan.missing.update(map(acls_digest, wanted))
-            plan.skipped.append(
-                "the ACLs are not stored: the cluster has no authorizer, so everybody may do everything"
-            )
+            _plan_without_authorizer(client, wanted, plan, running_brokers)
         return
     known = set(_pairs(existing))
     plan.undeclared += _further_acls(known, wanted, users)
@@ -129,6 +130,21 @@ def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], pl
         with plan.checking(wanted[0].place, "ACLs"):
             check_cluster_permission(client, Operation.ALTER)
         plan.steps += [partial(create_all_acls, client, each) for each in acl_batches(missing)]
+
+
+def _plan_without_authorizer(
+    client: Client, wanted: Sequence[Acls], plan: Plan, running_brokers: Sequence[int] | None
+) -> None:
+    """Skips the ACLs on a cluster without logins, such as a laptop's. Elsewhere, users would get too much access."""
+    plan.missing.update(map(acls_digest, wanted))
+    if has_logins(client, running_brokers or sorted(client.retry(client.view).nodes)):
+        plan.problems.append(
+            f"{wanted[0].place}: the ACLs cannot be stored: clients log in, but the cluster has no authorizer, so "
+            f"every user may do everything. Set authorizer.class.name={authorizer.STANDARD} and super.users on all "
+            "nodes, or remove the ACLs from the file"
+        )
+    else:
+        plan.skipped.append("the ACLs are not stored: the cluster has no authorizer, so everybody may do everything")
 
 
 def acl_batches(acls: Sequence[tuple[Pattern, Entry]]) -> Iterator[dict[Pattern, list[Entry]]]:

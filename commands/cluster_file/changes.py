@@ -51,7 +51,7 @@ class Plan:
     """The functions that make the changes. They are ordered so that it is safe to stop after any of them."""
     warnings: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
-    """Messages about declarations that do not apply to this cluster, such as ACLs without an authorizer. Skipping these
+    """Messages about declarations that do not apply to this cluster, such as ACLs where nobody logs in. Skipping these
     declarations lets one cluster file serve both a laptop and production.
     """
     undeclared: list[str] = field(default_factory=list)

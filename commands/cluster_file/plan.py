@@ -47,7 +47,7 @@ class Applier(NamedTuple):
             SubjectPlanner(self.registry, plan).plan(self.wanted.subjects)
         plan_users(self.client, self.wanted.users, plan, updates_passwords=updates_passwords)
         plan_quotas(self.client, self.wanted.quotas, plan)
-        plan_acls(self.client, self.wanted.acls, self.wanted.users, plan)
+        plan_acls(self.client, self.wanted.acls, self.wanted.users, plan, self.running_brokers)
         plan.warnings.extend(self._check_dead_letter_topics())
         return plan
 

@@ -12,10 +12,35 @@ from tests.support.node import ROOT, BarnabasNode, NodeFailedError
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
+
 
 def health_check(**variables):
     done = subprocess.run([sys.executable, ROOT / "ops/docker/ready.py"], env=variables, capture_output=True, text=True)
     return done.stdout.strip()
+
+
+@pytest.mark.extended
+def test_acls_are_not_skipped_where_clients_log_in(tmp_path):
+    text = "topics: {salaries: }\nacls: [deny: User:shop read topic salaries]"
+    (tmp_path / "start.yaml").write_text(text)
+    node = BarnabasNode(tmp_path, {"barnabas.apply.file": str(tmp_path / "start.yaml")})
+    node.properties |= {
+        "listeners": f"PLAINTEXT://{node.bootstrap},SASL_PLAINTEXT://127.0.0.1:0",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_MODULE} required user_shop="secret";',
+    }
+    try:
+        with pytest.raises(NodeFailedError, match="the ACLs cannot be stored"):
+            node.start()
+        del node.properties["barnabas.apply.file"]
+        target = Target(node.start().bootstrap, tmp_path)
+        for options in ("", "--dry-run"):
+            done = target.apply(text, options)
+            assert done.code == 1 and "the ACLs cannot be stored" in done.errors
+        assert target.commands.rows("topic list") == []
+    finally:
+        node.kill()
 
 
 @pytest.mark.extended
