@@ -14,10 +14,11 @@ from config.definition import ConfigError
 from config.listeners import Endpoint
 from config.node_config import CONSOLE_PORT, REGISTRY_PORT, REST_PORT, NodeConfig
 from config.property_file import read_properties
-from config.services import APIS, CONSOLE, CONSOLE_PORTS, NORMALIZE_KEYS, REGISTRY, REST
+from config.services import ALLOWED_HOSTS, APIS, CONSOLE, CONSOLE_PORTS, REGISTRY, REST
 from config.single_node import is_single_node
 
 REST_HTTPS_KEY = "gateway.rest.https.enable"
+NORMALIZE_KEYS_KEY = "gateway.rest.normalize.keys"
 _TRUST_KEY_PREFIXES = ("ssl.truststore.", "ssl.endpoint.identification.algorithm")
 
 
@@ -63,8 +64,8 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
             properties = _properties(f"gateway.{name}.config", file) if file else {}
             if name == REST.name and config.gateway_rest_https_enable and not _has_key_store(properties):
                 properties = _read_registry_tls(config) | properties
-            if name == REST.name and config.gateway_rest_normalize_keys:
-                properties = {NORMALIZE_KEYS: "true"} | properties
+            if name != CONSOLE and config.gateway_allowed_hosts:
+                properties = {ALLOWED_HOSTS: ",".join(config.gateway_allowed_hosts)} | properties
             yield ServiceBinding(name, key, host, [port] if port >= 0 else usual.get(name, CONSOLE_PORTS), properties)
 
 

@@ -82,6 +82,7 @@ MACHINE_KEYS: Final = frozenset(
         "console.port",
         "controller.listener.names",
         "early.start.listeners",
+        "gateway.allowed.hosts",
         "gateway.host",
         "gateway.registry.config",
         "gateway.registry.port",

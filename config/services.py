@@ -53,6 +53,8 @@ REST: Final = ServiceSpec("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_
 APIS: Final = {api.name: api for api in (REGISTRY, REST)}
 NORMALIZE_KEYS: Final = "normalize.keys"
 """The REST proxy's property that corresponds to a node's `gateway.rest.normalize.keys`."""
+ALLOWED_HOSTS: Final = "allowed.hosts"
+"""The property of the registry and the proxy that corresponds to a node's `gateway.allowed.hosts`."""
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
 """An HTTP request header that tells a node's schema registry not to create its Kafka topic for this request."""
 HEALTH_PATH: Final = "/barnabas/health"

@@ -9,7 +9,7 @@ from typing import Final
 from client.schemas import access
 from client.settings import KEYS as CLIENT_KEYS
 from client.settings import REGISTRY_URL
-from config.services import REGISTRY, ServiceSpec
+from config.services import ALLOWED_HOSTS, REGISTRY, ServiceSpec
 from credentials.keys import SASL_KEYS, STORE_KEYS, SYSTEM_STORE_KEYS
 from credentials.outgoing import OVER_SASL, OVER_TLS
 
@@ -22,7 +22,7 @@ OF_COMMAND: Final = (
 They are ignored if the schema registry or REST proxy runs as part of a node.
 """
 _OF_HTTP: Final = (
-    *("host.name", "advertised.listeners", "authentication.method"),
+    *("host.name", "advertised.listeners", "authentication.method", ALLOWED_HOSTS),
     *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
 )
 _OF_HTTPS: Final = (*STORE_KEYS, "ssl.client.auth", "ssl.client.authentication")

@@ -30,6 +30,7 @@ from config.apply_messages import HISTORY_KEY
 from config.migration import SOURCE_KEY
 from config.restore_keys import RESTORE_KEYS
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.gateway_status import NORMALIZED_KEYS_KEY
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
@@ -148,7 +149,7 @@ def _replaced_records(
     view: ControllerView, resource: ConfigResource, config: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
-    kept = {*config, *RESTORE_KEYS, HISTORY_KEY, SOURCE_KEY}
+    kept = {*config, *RESTORE_KEYS, HISTORY_KEY, SOURCE_KEY, NORMALIZED_KEYS_KEY}
     new_values = {**config, **{key: None for key in current if key not in kept}}
     records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)

@@ -24,6 +24,7 @@ from config.mistakes import similar_key
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES, topic_problems
 from config.tiered_topics import ENABLE, is_tiered_and_compacted
+from protocol.extensions.gateway_status import NORMALIZED_KEYS_KEY
 from protocol.extensions.safeguards import Reason
 
 logger = logging.getLogger(__name__)
@@ -82,7 +83,9 @@ class DynamicConfig:
                 self._check_topic(resource.name, image.configs.of(resource))
 
     def take(self, image: MetadataImage) -> None:
-        stored, own = image.configs.of(CLUSTER_DEFAULT), image.configs.of(self._own)
+        # The choice of a new cluster is no setting of a broker, so tools that list the settings do not see it.
+        stored = {name: text for name, text in image.configs.of_cluster().items() if name != NORMALIZED_KEYS_KEY}
+        own = image.configs.of(self._own)
         policy = self.config.log_cleanup_policy
         self.layers = self.layers.with_dynamic(stored, own)
         if self.config.log_cleanup_policy != policy:

@@ -30,6 +30,7 @@ from broker.metadata.bootstrap import read_bootstrap
 from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.log_damage import set_damage_aside
+from broker.metadata.normalized_keys import with_choice
 from broker.metadata.publishers import Publisher
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from broker.metadata.registrations import Endpoint
@@ -176,7 +177,7 @@ class QuorumMember:
         self.metadata_log = metadata_log = await executor.run(
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)
         )
-        bootstrap = await executor.run(read_bootstrap, files, directory)
+        bootstrap = with_choice(await executor.run(read_bootstrap, files, directory), config)
         stored_generation = await executor.run(read_generation, files, directory, metadata_log)
         self.generation = NodeGeneration(metadata_log, stored_generation, lambda: self.loader.image)
         self.peer_errors = PeerErrorLog(logger, clock.monotonic)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from broker.api.handlers.context import StatusSources
 from broker.metadata.broker_hosts import list_hosts
+from broker.metadata.normalized_keys import has_choice, normalizes_keys
 from config.backup_secret import secret_of
 from config.cluster_settings import report_settings
 from config.migration import SOURCE_KEY
@@ -55,6 +56,7 @@ def broker_sources(node: Node) -> StatusSources:
             _source(node_status.CLUSTER_FILE, node.cluster_file.status),
             _source(node_status.CLIENT_ACCESS, lambda: _describe_client_access(node)),
             _source(node_status.UNFINISHED_COPIES, lambda: _list_unfinished_copies(node)),
+            _source(node_status.NORMALIZED_KEYS, lambda: _describe_normalized_keys(node)),
         )
     )
     unmatched = [each.key for each in sources.keys() ^ set(node_status.STATUSES)]
@@ -111,6 +113,12 @@ def _describe_recovery(node: Node) -> RecoveryStatus | None:
 
 def _find_gateway_error(node: Node) -> str | None:
     return None if node.gateway is None else "; ".join(node.gateway.problems) or None
+
+
+def _describe_normalized_keys(node: Node) -> str | None:
+    """A separate proxy of an older cluster must not begin to follow this node's setting: its keys would move."""
+    image = node.quorum.cache.image
+    return str(normalizes_keys(node.dynamic_config.config, image)).lower() if has_choice(image) else None
 
 
 def _describe_client_access(node: Node) -> ClientAccess:

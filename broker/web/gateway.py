@@ -21,6 +21,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
+from broker.metadata.image import MetadataImage
+from broker.metadata.normalized_keys import normalizes_keys
 from broker.network.sockets import bind_all, bind_ipv6_loopback, close_all, start_listening
 from common.backoff import Backoff
 from config.gateway import (
@@ -36,7 +38,16 @@ from config.gateway import (
 )
 from config.listeners import Endpoint, HostPort
 from config.node_config import NodeConfig
-from config.services import APIS, CONSOLE, GATEWAY_STARTED, GATEWAY_STOPS, HEALTH_CHECK_FAILED, REGISTRY, REST
+from config.services import (
+    APIS,
+    CONSOLE,
+    GATEWAY_STARTED,
+    GATEWAY_STOPS,
+    HEALTH_CHECK_FAILED,
+    NORMALIZE_KEYS,
+    REGISTRY,
+    REST,
+)
 from config.single_node import CLUSTER_ID_KEY
 from credentials.outgoing import PLAINTEXT
 from protocol.acls import Operation
@@ -118,10 +129,10 @@ class GatewayLauncher:
                 self._release()
                 raise StartupError(f"{binding.key}: {error.strerror or error}") from None
 
-    def open(self, endpoints: Sequence[Endpoint]) -> None:
+    def open(self, endpoints: Sequence[Endpoint], image: MetadataImage) -> None:
         """Logs the URLs of the gateway's services, and starts watching their ports for the first connection.
 
-        `endpoints` are the node's Kafka listeners.
+        `endpoints` are the node's Kafka listeners, and `image` is the cluster's metadata.
         """
         orders = []
         is_secured = any(each.security_protocol != PLAINTEXT for each in endpoints)
@@ -135,7 +146,7 @@ class GatewayLauncher:
                 bound.close()
             else:
                 self._ipv6[bound] = _listen_on_ipv6_loopback(bound)
-                orders.append(self._launch_message_for(bound, binding, listener))
+                orders.append(self._launch_message_for(bound, self._with_key_choice(binding, image), listener))
                 self._warn_of_plain_http(bound, binding, listener)
                 if binding.name != CONSOLE and is_secured and _is_open_to_others(bound, listener):
                     logger.warning(
@@ -143,6 +154,13 @@ class GatewayLauncher:
                     )
         self._launch_message = orders
         self._watch()
+
+    def _with_key_choice(self, binding: ServiceBinding, image: MetadataImage) -> ServiceBinding:
+        """Tells the REST proxy whether to normalize keys, unless its own properties do."""
+        if binding.name != REST.name:
+            return binding
+        choice = {NORMALIZE_KEYS: str(normalizes_keys(self._config, image)).lower()}
+        return binding._replace(properties={**choice, **binding.properties})
 
     def _warn_of_plain_http(self, bound: socket.socket, binding: ServiceBinding, listener: Endpoint) -> None:
         if binding.scheme == "https" or listener.security_protocol != "SASL_SSL":

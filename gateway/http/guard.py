@@ -102,16 +102,26 @@ class ApiGuard:
     """Rejects API requests that come from web pages on other sites. Programs other than browsers are allowed."""
 
     def __init__(
-        self, app: ASGIApp, names: Collection[str] | None, origins: str = "", methods: str = "", headers: str = ""
+        self,
+        app: ASGIApp,
+        names: Collection[str] | None,
+        origins: str = "",
+        methods: str = "",
+        headers: str = "",
+        *,
+        serves_containers: bool = False,
     ) -> None:
         """Wraps an API with checks of the Host and Origin headers.
 
-        `names` are the host names that requests may use for this server. None turns the Host check off.
+        `names` are the host names that requests may use for this server. None turns the Host check off. With
+        `serves_containers`, so may names without a dot: containers and their aliases have such names, and no web site
+        does.
 
         `origins`, `methods` and `headers` are comma-separated lists of what CORS allows. `origins` may be `*`. If
         `methods` or `headers` is empty, all methods or headers are allowed.
         """
         self._names = None if names is None else frozenset(name.lower() for name in names)
+        self._serves_containers = serves_containers
         self._origins = [each.rstrip("/") for each in _listed(origins)]
         self._methods = _listed(methods.upper()) or ["*"]
         self._app = app
@@ -128,8 +138,9 @@ class ApiGuard:
     def _refusal(self, method: str, headers: Mapping[bytes, bytes]) -> Refusal | None:
         if self._names is not None and b"host" in headers:
             name = host_name(headers[b"host"].decode("latin-1")) or ""
-            if not is_own(name, self._names):
-                return Refusal(421, f"Nothing is served here under the name {name!r}: set host.name to it")
+            if not (is_own(name, self._names) or (self._serves_containers and name and "." not in name)):
+                remedy = "add it to gateway.allowed.hosts" if self._serves_containers else "set host.name to it"
+                return Refusal(421, f"Nothing is served here under the name {name!r}: {remedy}")
         if b"origin" in headers:
             is_allowed = "*" in self._origins or headers[b"origin"].decode("latin-1") in self._origins
             # A browser sends some POST requests without a preflight.

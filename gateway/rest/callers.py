@@ -26,6 +26,7 @@ from gateway.http.logins import AuthenticatedUser, Logins
 from gateway.http.service import ServiceConfig
 from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
 from gateway.rest.formats import compact, normalize
+from gateway.rest.json_keys import JsonKeys
 from gateway.rest.settings import ProxySettings
 from gateway.rest.subjects import Subjects
 from protocol.message import EncodeError
@@ -69,8 +70,15 @@ class _Executors(NamedTuple):
 
 class Caller:
     def __init__(
-        self, owner: str, user: AuthenticatedUser, kept: _Kept, settings: ProxySettings, executors: _Executors
+        self,
+        owner: str,
+        user: AuthenticatedUser,
+        kept: _Kept,
+        settings: ProxySettings,
+        executors: _Executors,
+        keys: JsonKeys,
     ) -> None:
+        self._keys = keys
         self._executors = executors
         self.owner = owner
         """An identifier of the user, which stays the same if the user's password or token changes."""
@@ -85,12 +93,23 @@ class Caller:
             raise ApiError(SERIALIZATION_FAILED, "The proxy has no Schema Registry: set schema.registry.url")
         return self._kept.subjects
 
+    async def prepare_json_keys(self) -> None:
+        """Must precede `json_writer`. Raises ClientError."""
+
+        def ask() -> None:
+            with self.client() as client:
+                self._keys.ask_cluster(client)
+
+        if self._keys.are_normalized is None:
+            await self.run("JSON keys", ask)
+
     def json_writer(self, part: str) -> Callable[[msgspec.Raw], bytes]:
         """Returns the function that serializes a JSON key or value into a record's bytes.
 
         `part` is "key" or "value".
         """
-        return normalize if part == "key" and self._settings.normalizes_keys else compact
+        assert self._keys.are_normalized is not None
+        return normalize if part == "key" and self._keys.are_normalized else compact
 
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
         """Runs blocking work on a thread.
@@ -173,6 +192,7 @@ class Callers:
         """Prepares the proxy's authentication and thread pools. Raises ClientError for invalid properties."""
         own = _with_timeout(config.settings, settings.cluster_timeout_ms / 1000)
         self._settings = settings
+        self._keys = JsonKeys(settings.normalizes_keys)
         self._url = config.url
         self._is_url_fixed = any(config.properties.get(key, "").strip() for key in ADVERTISING)
         self._access = access_of(config.properties)
@@ -187,13 +207,13 @@ class Callers:
     async def of(self, request: Request) -> Caller:
         """Returns the user who sent a request. Raises ApiError if a required login is missing or invalid."""
         if self._authenticator is None:
-            return Caller("", self._anyone, self._kept_for("", None), self._settings, self._executors)
+            return Caller("", self._anyone, self._kept_for("", None), self._settings, self._executors, self._keys)
         user = await self._authenticator.of(request)
         header = request.header("authorization").strip()
         key = sha256(header.encode()).hexdigest()
         # A token's subject need not be the user of the same name.
         owner = key if user.name == OPAQUE else f"{header.partition(' ')[0].lower()} {user.name}"
-        return Caller(owner, user, self._kept_for(key, header), self._settings, self._executors)
+        return Caller(owner, user, self._kept_for(key, header), self._settings, self._executors, self._keys)
 
     def blocking(self, handler: Callable[[Call], Any]) -> Callable[[Request], Awaitable[Any]]:
         """Wraps a blocking handler, so that it runs on a thread. The handler gets a Kafka client that is logged in as

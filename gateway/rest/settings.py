@@ -41,7 +41,8 @@ class ProxySettings(NamedTuple):
     reads_committed: bool = False
     compression: int = 0
     registry_url: str | None = None
-    normalizes_keys: bool = False
+    normalizes_keys: bool | None = None
+    """None follows the cluster's choice."""
 
 
 _NUMBERS: Final = {

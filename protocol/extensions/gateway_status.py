@@ -10,3 +10,7 @@ GATEWAY_ERROR_KEY: Final = "barnabas.gateway.status.error"
 
 The entry is absent if there is no such problem.
 """
+NORMALIZED_KEYS_KEY: Final = "barnabas.rest.keys.normalized"
+"""The cluster-wide setting that a new cluster stores, so that its REST proxies normalize JSON keys. Any client may read
+it, as the only key of a DescribeConfigs request. The entry is absent if the cluster has not stored it.
+"""

@@ -21,7 +21,7 @@ from protocol.extensions.client_access import CLIENT_ACCESS_KEY, ClientAccess
 from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.dead_letter_rules import DEAD_LETTER_RULES_KEY
 from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, ForecastStatus
-from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
+from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY, NORMALIZED_KEYS_KEY
 from protocol.extensions.hosts_status import HOSTS_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.migration_call import COPIES_STATUS_KEY
@@ -256,6 +256,15 @@ UNFINISHED_COPIES: Final = Status(
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.DROP_LAST_ROWS,
 )
+NORMALIZED_KEYS: Final = Status(
+    NORMALIZED_KEYS_KEY,
+    str,  # Not JSON: a node that does not know the stored key lists it without a value.
+    "whether REST proxies [normalize JSON keys](../develop/rest.md#equal-keys), if the cluster has stored that choice",
+    access=Access.ANYONE,  # A proxy has only the permissions of its users.
+    overflow=Overflow.REFUSE,
+    selection=Selection.ALONE,
+    is_for_doctor=False,
+)
 STATUSES: Final[tuple[Status[Any], ...]] = (
     BACKUP,
     SHARED_DISK,
@@ -275,6 +284,7 @@ STATUSES: Final[tuple[Status[Any], ...]] = (
     CLIENT_ACCESS,
     SETTINGS,
     UNFINISHED_COPIES,
+    NORMALIZED_KEYS,
 )
 
 DEAD_LETTER_RULES: Final = Status(

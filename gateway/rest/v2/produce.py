@@ -85,6 +85,8 @@ class _Converted(NamedTuple):
 async def produce(callers: Callers, request: Request) -> Response:
     caller, data, topic = await callers.of(request), await request.body(), request.names["topic"]
     format, partition = _format(request), _partition(request)
+    if format == PLAIN_JSON:
+        await caller.prepare_json_keys()
     convert = partial(_convert, caller, topic, format, partition, data)
     if format not in SCHEMA_TYPES and len(data) <= SMALL_BYTES:
         converted = convert()  # A thread would cost more than the work.

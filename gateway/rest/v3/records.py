@@ -72,6 +72,7 @@ async def produce(callers: Callers, request: Request) -> Response:
     caller = await callers.of(request)
     stream = _Stream(caller, request.names["cluster"], request.names["topic"])
     await caller.run("cluster id", stream.check)
+    await caller.prepare_json_keys()
     pieces = request.pieces()
     # `Expect: 100-continue` can only be granted before the response begins.
     async for first in pieces:

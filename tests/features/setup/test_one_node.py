@@ -43,6 +43,10 @@ def test_client_uses_only_names_with_its_prefix(first):
     assert first.rows("config", "get", "topic", "shop.orders", "flush.messages")[0]["value"] == "1"
 
 
+def test_a_new_cluster_keeps_normalizing_keys_after_a_rollback(first):
+    assert "gateway.rest.normalize.keys=true\n" in first.file.read_text()
+
+
 def test_init_ends_with_what_the_user_must_know(first):
     for text in ("A sync takes", "log.flush.interval.messages", f"http://127.0.0.1:{first.port + 4}", str(first.key)):
         assert text in first.said

@@ -18,7 +18,6 @@ def broker_and_console(tmp_path_factory):
         "log.retention.ms": "-1",
         "log.cleaner.backoff.ms": "100",
         "gateway.rest.config": str(proxy_file),
-        "gateway.rest.normalize.keys": "true",
     }
     with Broker(config) as broker:
         yield (

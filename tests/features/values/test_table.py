@@ -119,8 +119,8 @@ def test_the_proxy_normalizes_keys_in_both_versions_and_never_values(tools):
     topic, escaped = tools.new_topic(), {"type": "JSON", "data": "ö"}
     tools.proxy.produce(topic, "json", {"key": "ö", "value": "ö"})
     tools.proxy.stream(topic, {"key": escaped, "value": escaped})
-    with proxy_here(tools.proxy.bootstrap, {}) as (default, _):
-        default.produce(topic, "json", {"key": "ö", "value": "ö"})
+    with proxy_here(tools.proxy.bootstrap, {"normalize.keys": "false"}) as (separate, _):
+        separate.produce(topic, "json", {"key": "ö", "value": "ö"})
     stored = [(each.key.decode(), each.value.decode()) for each in tools.broker.records(topic)]
     assert stored == [('"ö"', r'"\u00f6"')] * 2 + [(r'"\u00f6"', r'"\u00f6"')]
 

@@ -440,6 +440,7 @@ DIFFERENCES: dict[str, str] = {
     r"^kafka-dump-log .*__consumer_offsets": "Positions are written in version 3 of their record, the last that tools "
     "which read this topic themselves know; Apache Kafka writes version 4, with the id of the topic.",
     r"^kafka-dump-log .*__cluster_metadata.*\.log": "The same records but for the order "
-    "in which the node registers as broker and controller and that of a topic's settings, and the no-ops between.",
+    "in which the node registers as broker and controller and that of a topic's settings, and the no-ops between. "
+    "A new cluster also stores that its REST proxy normalizes keys.",
 }
 """Commands (as regular expressions) that print something else here, and why."""

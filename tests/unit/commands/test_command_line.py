@@ -18,6 +18,7 @@ import pytest
 from broker.environment import logs
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
+from broker.metadata.image import EMPTY_IMAGE
 from broker.node.formatting import METADATA_DIRECTORY
 from broker.node.node_security import NodeSecurity
 from broker.process import serve
@@ -53,6 +54,7 @@ class FakeNode:
         self.failed = asyncio.Event()
         self.endpoints = [Endpoint("PLAINTEXT", "PLAINTEXT", "127.0.0.1", 40123), *config.controller_listeners]
         self.broker = Mock()
+        self.quorum = Mock(cache=Mock(image=EMPTY_IMAGE))
         self.has_stopped = False
 
     async def start(self) -> None:

@@ -103,6 +103,7 @@ USED_BY_CONFIG = {
     "console.base.path",
     "console.host",
     "console.port",
+    "gateway.allowed.hosts",
     "gateway.host",
     "gateway.registry.config",
     "gateway.registry.port",

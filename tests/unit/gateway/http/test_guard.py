@@ -99,6 +99,14 @@ def test_an_api_serves_programs_and_the_sites_that_are_named(headers: dict[str, 
     assert answer.headers.get("access-control-allow-origin") == (headers.get("origin") if status == 200 else None)
 
 
+@pytest.mark.parametrize(
+    ("host", "status"), [("barnabas-node1-1:8081", 200), ("kafka.example", 200), ("site.example", 421), ("a@b", 421)]
+)
+def test_an_api_in_a_container_serves_the_names_of_containers(host, status) -> None:
+    guard = ApiGuard(PlainTextResponse(""), {"kafka.example"}, serves_containers=True)
+    assert ask(guard, "/", headers={"host": host}).status == status
+
+
 def test_an_api_for_other_machines_has_any_name() -> None:
     assert ask(ApiGuard(PlainTextResponse(""), None), "/", headers={"host": "schemas.example.org"}).status == 200
 

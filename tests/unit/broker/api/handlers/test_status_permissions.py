@@ -57,6 +57,7 @@ OUTCOMES = {
     "barnabas.health.status": (NO, ALL, ALL, ALL, ALL),
     "barnabas.migration.status": (NO, NO, NO, ALL, ALL),
     "barnabas.refusals.status": (NO, NO, NO, PART, ALL),
+    "barnabas.rest.keys.normalized": (ALL, ALL, ALL, ALL, ALL),
     "barnabas.saturation.status": (NO, NO, NO, PART, ALL),
     "barnabas.scrub.start.0": (NO, NO, NO, NO, ALL),
     "barnabas.scrub.status": (NO, NO, NO, ALL, ALL),
@@ -68,6 +69,7 @@ OUTCOMES = {
 ONLY_ALONE = [
     "barnabas.apply.status",
     "barnabas.dead.letter.rules",
+    "barnabas.rest.keys.normalized",
     "barnabas.tiered.status.partitions",
     "barnabas.tiered.verify.tiered:0:0",
 ]
