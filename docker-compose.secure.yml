@@ -51,14 +51,18 @@ x-cluster: &cluster
   KAFKA_SASL_ENABLED_MECHANISMS: SCRAM-SHA-512
   KAFKA_AUTHORIZER_CLASS_NAME: org.apache.kafka.metadata.authorizer.StandardAuthorizer
   KAFKA_SUPER_USERS: User:node1;User:node2;User:node3;User:admin
+  # Deleting a user, or replacing its password, closes its connections.
+  KAFKA_BARNABAS_SASL_REVOCATION_ENABLE: "true"
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
-  # With FLUSH_MESSAGES=1, records are on disk before they are acknowledged. The default means never.
-  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-9223372036854775807}
+  # Records are on disk before they are acknowledged. FLUSH_MESSAGES=9223372036854775807 turns that off.
+  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-1}
   # The nodes report healthy only once the users and their ACLs exist. The whole folder is mounted, because a mounted
   # file keeps its old content when an editor replaces it.
   KAFKA_BARNABAS_APPLY_FILE: /config/cluster.yaml
   KAFKA_GATEWAY_HOST: 0.0.0.0
+  # Against DNS rebinding: the host names that are served besides those of containers. Empty serves every name.
+  KAFKA_GATEWAY_ALLOWED_HOSTS: ${GATEWAY_HOSTS-localhost}
   KAFKA_GATEWAY_REGISTRY_PORT: 8081
   # Commands in these containers run as the administrator.
   BARNABAS_COMMAND_CONFIG: /etc/kafka/secrets/admin.properties

@@ -1,6 +1,7 @@
 # One node with tiered storage, and an S3 server for it. docs/run/tiering.md explains the settings.
 #   docker compose -f docker-compose.tiered.yml up -d --wait
-#   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=1000
+#   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=5m
+# The S3 server does not sync its files, so keep local.retention.ms well above the half minute that they stay in memory.
 # Console: http://localhost:9480. Schema registry: http://localhost:8481; from other containers: http://node:8081.
 # Bootstrap server, from this host: localhost:9092; from other containers of the network: node:19092.
 # Ports are opened on this host only.
@@ -56,8 +57,8 @@ services:
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node:19092,EXTERNAL://localhost:${NODE_PORT:-9092}
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
       KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
-      # With FLUSH_MESSAGES=1, records are on disk before they are acknowledged. The default means never.
-      KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-9223372036854775807}
+      # Records are on disk before they are acknowledged. FLUSH_MESSAGES=9223372036854775807 turns that off.
+      KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-1}
       KAFKA_BARNABAS_TIERED_URL: s3://tiered/example?endpoint=http://s3:9000
       AWS_ACCESS_KEY_ID: ${S3_ACCESS_KEY:-barnabas}
       AWS_SECRET_ACCESS_KEY: ${S3_SECRET_KEY:-barnabas-example}
@@ -69,6 +70,8 @@ services:
       KAFKA_CONSOLE_PORT: 9480
       KAFKA_CONSOLE_ACCESS_KEY_ENABLE: "false"
       KAFKA_GATEWAY_HOST: 0.0.0.0
+      # Against DNS rebinding: the host names that are served besides those of containers. Empty serves every name.
+      KAFKA_GATEWAY_ALLOWED_HOSTS: ${GATEWAY_HOSTS-localhost}
       KAFKA_GATEWAY_REGISTRY_PORT: 8081
       # For commands in this container, where the address that EXTERNAL advertises may not work.
       BARNABAS_BOOTSTRAP_SERVER: node:19092

@@ -42,10 +42,12 @@ x-cluster: &cluster
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
-  # With FLUSH_MESSAGES=1, records are on disk before they are acknowledged. The default means never.
-  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-9223372036854775807}
+  # Records are on disk before they are acknowledged. FLUSH_MESSAGES=9223372036854775807 turns that off.
+  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-1}
   # These cost nothing until their first request.
   KAFKA_GATEWAY_HOST: 0.0.0.0
+  # Against DNS rebinding: the host names that are served besides those of containers. Empty serves every name.
+  KAFKA_GATEWAY_ALLOWED_HOSTS: ${GATEWAY_HOSTS-localhost}
   KAFKA_GATEWAY_REGISTRY_PORT: 8081
   KAFKA_GATEWAY_REST_PORT: 8082
   # For commands in these containers, where the addresses that EXTERNAL advertises do not work.

@@ -41,6 +41,7 @@ controller.quorum.bootstrap.servers={controllers}
 controller.quorum.auto.join.enable=true
 default.replication.factor={replicas}
 log.dirs={directory}/data
+log.flush.interval.messages=1
 metrics.port={metrics_port}
 """
 

@@ -26,6 +26,8 @@ from storage.checkpoints import META_PROPERTIES
 
 _LOGGERS_OF_CHANGES: Final = ("restore.automatic", "broker.process.cluster_file")
 """The loggers whose INFO lines are printed even in summary mode, because they report changes to the user's data."""
+_SYNCED: Final = "Writes are synced to disk, and survive a power failure. --no-durable is faster."
+_NOT_SYNCED: Final = "Writes are not synced to disk: a power failure can lose the newest records."
 
 
 def wants_summary(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> bool:
@@ -88,6 +90,8 @@ class Summary:
             "Barnabas is ready.",
             "",
             *(f"  {name[0].upper()}{name[1:]:<{width}} {escape(address)}" for name, address in rows.items()),
+            "",
+            _SYNCED if self._config.log_flush_interval_messages == 1 else _NOT_SYNCED,
             "",
             "Try this in another terminal:",
             "",

@@ -65,6 +65,7 @@ def test_the_variables_of_each_node_are_a_valid_configuration() -> None:
         assert internal.address in environ_of(node)["BARNABAS_BOOTSTRAP_SERVER"].split(",")
         assert config.inter_broker_listener_name == "INTERNAL"
         assert config.metrics_host == "0.0.0.0"
+        assert config.log_flush_interval_messages == 1 and config.gateway_allowed_hosts
     assert len({environ_of(node)["CLUSTER_ID"] for node in NODES}) == 1
 
 

@@ -55,11 +55,11 @@ def test_the_data_of_an_anonymous_volume_moves_into_the_volume_on_the_parent():
         ("umount $data; fill $data", "/data", ""),
         ("umount $data; volume /var/lib/barnabas 1000:0; mkdir $data; new_container; fill $data", "/data", ""),
         ("fill $data; fill $parent/kafka-data", "/data", "both volumes have data"),
-        ("chown 0 $parent", "/data", "user 1000 cannot write"),
+        ("fill $data; chown 0 $parent", "/data", "user 1000 cannot write"),
         ("install -d -o 1000 $data/orders-0", "/data", "no meta.properties"),
         ("fill $data; install -m 600 /dev/null $data/unreadable", "/data", "copying it has failed"),
         ("fill $data; mount -o remount,size=5m tmp; fallocate -l 2M $data/log", "/data", "free space"),
-        ("env=(KAFKA_LOG_DIRS=/var/lib/barnabas/data/a)", "/data/a", "KAFKA_LOG_DIRS names it"),
+        ("fill $data/a; env=(KAFKA_LOG_DIRS=/var/lib/barnabas/data/a)", "/data/a", "KAFKA_LOG_DIRS names it"),
     ],
 )
 def test_the_choice_of_the_folder_hides_no_data(steps, folder, warning):
@@ -67,6 +67,27 @@ def test_the_choice_of_the_folder_hides_no_data(steps, folder, warning):
     assert output.splitlines()[-1] == f"/var/lib/barnabas{folder}"
     assert ("WARNING" in output) == bool(warning)
     assert warning in output
+
+
+@pytest.mark.parametrize("command", [CONFIGURE, "serve --help"])
+@pytest.mark.parametrize("steps", ["chown 0 $parent", "env=(KAFKA_LOG_DIRS=/var/lib/barnabas/data/a)"])
+def test_a_new_node_does_not_start_in_the_anonymous_volume_that_hides_the_users(steps, command):
+    output = image_script(f"{MOUNTS}\n{steps}\nimage {command} || echo refused")
+    assert "would not be in your volume" in output and output.endswith("refused\n")
+
+
+@pytest.mark.parametrize("command", ["serve", "/etc/kafka/docker/run"])
+@pytest.mark.parametrize(
+    ("variable", "is_synced"), [("KAFKA_CONSOLE_PORT=-1", True), ("KAFKA_NUM_PARTITIONS=2", False)]
+)
+def test_the_image_syncs_unless_it_has_a_variable_of_kafka(command, variable, is_synced):
+    output = image_script(f"""
+        env=({variable})
+        begin log {command}
+        image config get broker 1 log.flush.interval.messages --json
+        stop
+    """)
+    assert (json.loads(output.splitlines()[0])["value"] == "1") == is_synced
 
 
 def test_a_node_that_has_lost_its_volume_waits_until_all_other_voters_are_current():

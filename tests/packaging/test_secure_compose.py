@@ -40,6 +40,7 @@ def test_the_variables_of_each_node_are_a_secured_configuration() -> None:
         assert loaded.warnings == []
         config = loaded.config
         assert config.node_id == number
+        assert config.barnabas_sasl_revocation_enable and config.log_flush_interval_messages == 1
         assert {each.security_protocol for each in config.listeners} == {"SSL", "SASL_SSL"}
         assert config.original["super.users"].split(";") == [f"User:{name}" for name in (*NODES, "admin")]
         assert config.original["ssl.principal.mapping.rules"] == "RULE:^CN=([^,]+)$/$1/,DEFAULT"

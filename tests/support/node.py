@@ -25,8 +25,16 @@ TEST_PROPERTIES = {
 }
 
 
+def _has_no_durable(checkout: Path) -> bool:
+    """Releases before 0.10.0 lack that option, and do not sync by default."""
+    return Path(checkout, "config/synced_writes.py").exists()
+
+
 class BarnabasNode(ServerProcess):
     """One node, addressed as 127.0.0.1:PORT."""
+
+    syncs_by_default = False
+    """Whether the node keeps the default of `serve`. Most tests need no syncs, and some rely on unsynced writes."""
 
     def __init__(self, directory: Path, properties: Mapping[str, str] | None = None) -> None:
         super().__init__(directory)
@@ -41,7 +49,8 @@ class BarnabasNode(ServerProcess):
         overrides = {"listeners": f"PLAINTEXT://127.0.0.1:{self.port},CONTROLLER://127.0.0.1:0", **self.properties}
         arguments = [f"--override={key}={value}" for key, value in overrides.items()]
         data = [] if "log.dirs" in self.properties else ["--data", str(self.data)]
-        return [*BARNABAS, "serve", *data, *arguments]
+        unsynced = ["--no-durable"] * (not self.syncs_by_default and _has_no_durable(self.checkout))
+        return [*BARNABAS, "serve", *data, *unsynced, *arguments]
 
     @property
     def metrics_port(self) -> int:

@@ -20,7 +20,8 @@ fullnameOverride: ""
 clusterDomain: cluster.local
 
 # Syncs records to disk before they are acknowledged, so that a power failure of all hosts loses none.
-durable: false
+# A log.flush.* interval in config or extraEnv takes precedence.
+durable: true
 
 # Additional broker settings, such as log.retention.hours: 72. Quote numbers of more than 15 digits.
 config: {}
@@ -98,13 +99,15 @@ auth:
   nodeSecretName: ""
   # A Secret with a key for each user, whose value is the password. Each install and upgrade applies it.
   usersSecretName: ""
-  # Enables ACLs: users other than superUsers can then do only what an ACL allows.
+  # Enables ACLs: users other than superUsers can then do only what an ACL allows. ACLs in `apply` need it.
   acls: false
   superUsers: []
 
 external:
   # Creates a Service for each broker.
   enabled: false
+  # Lets it be enabled without auth.nodeSecretName. Anyone who reaches the ports can then read and delete all data.
+  allowAnonymous: false
   type: NodePort
   # The name that clients use for a broker; {ordinal} stands for the pod's number. LoadBalancer requires it.
   # With NodePort, the default is the IP address of the pod's host.

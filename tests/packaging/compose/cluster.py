@@ -19,7 +19,7 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say, wait_for
-from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
+from tests.packaging.compose.usage import check_commands, check_host_names, check_watcher, run_recipe
 from tests.support.manual import blocks
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
@@ -52,6 +52,9 @@ def check(*, grafana: bool, keep: bool) -> Check:
             _use_from_containers(project)
             seen = _nodes_die_under_load(project, bootstrap)
             _start_after_two_nodes_were_down(project)
+            names = ["node1", *(each["Name"] for each in project.containers("node1"))]
+            check_host_names(f"http://localhost:{ports['REGISTRY_PORT']}/subjects", *names)
+            check_host_names(f"http://localhost:{ports['REST_PORT']}/topics", *names)
             assert TOPIC in console_page(f"localhost:{ports['CONSOLE_PORT']}", "topics")
             return f"{seen}; the console shows the topic; {_prometheus_sees_it(ports['PROMETHEUS_PORT'])}"
 

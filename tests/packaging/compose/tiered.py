@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.packaging.compose.cluster import console_page
 from tests.packaging.compose.engine import ROOT, Check, CheckError, Project, wait_for
-from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
+from tests.packaging.compose.usage import check_commands, check_host_names, check_watcher, run_recipe
 from tests.support.kafka_commands import Commands
 from tests.support.librdkafka import producer, read_all
 from tests.support.manual import blocks
@@ -28,11 +28,13 @@ def _records() -> str:
     bootstrap, values = f"localhost:{ports['NODE_PORT']}", [b"%10000d" % number for number in range(500)]
     with Project("tiered", FILE, ports) as project:
         run_recipe(project, *blocks("start/containers", "Tiered storage", "sh"))
+        project.barnabas("node", "config set topic events local.retention.ms=1000")
         check_commands(project, "node")
         check_watcher(project)
         run_recipe(project, "docker run --rm --network barnabas-tiered_default barnabas doctor -b node:19092")
         registry = f"http://localhost:{ports['REGISTRY_PORT']}"
         assert "app.node" in Commands(bootstrap).text(f"schema list --schema-registry {registry}")
+        check_host_names(f"{registry}/subjects", "node", *(each["Name"] for each in project.containers("node")))
         writer = producer(bootstrap)
         for value in values:
             writer.produce("events", value)

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
+from contextlib import closing
+from http.client import HTTPConnection
+from urllib.parse import urlsplit
 
-from tests.packaging.compose.engine import IMAGE, PAUSE_S, CheckError, Project, wait_for
+from tests.packaging.compose.engine import DEADLINE_S, IMAGE, PAUSE_S, CheckError, Project, wait_for
 from tests.support.remedies import copy_printed, read_printed
 from tests.support.waiting import poll
 
@@ -29,7 +33,18 @@ def check_commands(project: Project, service: str) -> None:
     for partition in range(3):
         project.barnabas(service, f"produce {topic} -p {partition}", stdin='{"id": 7}\n')
     assert project.barnabas(service, f"consume {topic} -e -f csv").split() == ["id", "7", "7", "7"]
+    flush = json.loads(project.barnabas(service, f"config get topic {topic} flush.messages --json"))
+    assert flush["value"] == "1", flush
     project.barnabas(service, "doctor")
+
+
+def check_host_names(url: str, *served: str) -> None:
+    """`url` is a route of the registry or the proxy."""
+    for name in ("localhost", *served, "site.example"):
+        with closing(HTTPConnection(urlsplit(url).netloc, timeout=DEADLINE_S)) as connection:
+            connection.request("GET", urlsplit(url).path, headers={"Host": name})
+            status = connection.getresponse().status
+        assert status == (421 if name == "site.example" else 200), (url, name, status)
 
 
 def check_watcher(project: Project) -> None:

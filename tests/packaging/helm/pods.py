@@ -28,7 +28,8 @@ class LocalPods(ExitStack):
 
     def spawn(self, name, *command):
         """With a command, this is like `kubectl exec`."""
-        owner = ("StatefulSet", name.rpartition("-")[0]) if name in self.addresses else ("Deployment", name)
+        kind = "Job" if ("Job", name) in self._manifests else "Deployment"
+        owner = ("StatefulSet", name.rpartition("-")[0]) if name in self.addresses else (kind, name)
         spec = self._manifests[owner]["spec"]["template"]["spec"]
         container = spec["containers"][0]
         if not (self._folder / name).exists():
@@ -73,6 +74,7 @@ class LocalPods(ExitStack):
         own = self.addresses.get(pod, "127.0.0.1")
         replacements = {
             **{f"{name}.{DOMAIN}": address for name, address in self.addresses.items()},
+            "kafka.default.svc.cluster.local": self.addresses["kafka-0"],
             "://:": f"://{own}:",
             "0.0.0.0": own,
             '("", METRICS_PORT)': f'("{own}", METRICS_PORT)',

@@ -48,6 +48,7 @@ def test_each_pod_gets_valid_properties(layout, ids, script, tmp_path, monkeypat
         endpoints = config.advertised_controller_listeners if config.is_controller else config.advertised_listeners
         assert endpoints[0].host == f"{pod}.kafka-nodes.default.svc.cluster.local"
     assert configs[0].log_retention_bytes == 10737418240
+    assert all(each.barnabas_sasl_revocation_enable for each in configs)
     (container, _) = manifests["StatefulSet", "kafka"]["spec"]["template"]["spec"]["containers"]
     assert ("lifecycle" in container) == (("PodDisruptionBudget", "kafka") in manifests) == (layout != "single")
 
@@ -69,12 +70,16 @@ def test_the_value_apply_becomes_the_cluster_file_of_the_nodes(script, tmp_path)
 @pytest.mark.parametrize(
     ("values", "interval"),
     [
-        ("layout=combined", None),
+        ("layout=combined", 1),
+        ("durable=false", None),
+        ("durable=null", None),
+        (r"config.log\.flush\.interval\.ms=9", None),
+        ("extraEnv[0].name=KAFKA_LOG_FLUSH_INTERVAL_MS", None),
         (r"config.log\.flush\.interval\.messages=9", 9),
         (r"config.log\.flush\.interval\.messages=1,durable=true", 1),
     ],
 )
-def test_released_values_keep_their_flush_interval(values, interval, script):
+def test_writes_are_synced_unless_the_values_choose_otherwise(values, interval, script):
     settings = json.loads(render(values)["ConfigMap", "kafka"]["data"]["settings.json"])
     found = script("properties").node_properties("kafka-0", settings, "", "10.0.0.1")
     assert found.get("log.flush.interval.messages") == interval
@@ -122,7 +127,7 @@ def test_a_pod_with_an_empty_volume_responds_in_both_address_families(host, scri
         ("brokers.replicas=3", "brokers.replicas=5"),
         ("layout=dedicated,brokers.replicas=1", "layout=dedicated,brokers.replicas=3"),
         ("restore.enabled=true", "upgrade.allowUnhealthy=true"),
-        ("watch=null,durable=null", WATCHED),
+        ("watch=null", WATCHED),
     ],
 )
 def test_scaling_restoring_and_watching_restart_no_node(before, after):
@@ -210,6 +215,24 @@ def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script,
     assert "cannot be read" in why_no_new_cluster(f"file://{tmp_path}/not-mounted")
 
 
+ACL = "apply.acls[0].allow=User:shop read topic orders"
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        ACL,
+        f"auth.nodeSecretName=nodes,auth.acls=true,{ACL}",
+        f"auth.nodeSecretName=nodes,extraEnv[0].name=KAFKA_AUTHORIZER_CLASS_NAME,{ACL}",
+        "external.enabled=true,external.allowAnonymous=true",
+        "external.enabled=true,external.allowAnonymous=null",
+        r"external.enabled=true,tls.secretName=tls,config.ssl\.client\.auth=required",
+    ],
+)
+def test_values_that_skip_no_access_rule_are_accepted(values):
+    assert ("StatefulSet", "kafka") in render(values)
+
+
 @pytest.mark.parametrize(
     ("values", "reason"),
     [
@@ -217,14 +240,17 @@ def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script,
         ("controllers.replicas=2", "replicas"),
         ("brokers.replicas=2", "layout=single"),
         ("auth.usersSecretName=users", "need auth.nodeSecretName"),
-        ("external.enabled=true,external.type=LoadBalancer,external.host=one.example", "a name of its own"),
+        (
+            "external.enabled=true,external.allowAnonymous=true,external.type=LoadBalancer,external.host=one.example",
+            "a name of its own",
+        ),
         ("commonLabels.barnabas/node=x", "the chart sets it"),
         (r"podLabels.app\.kubernetes\.io/name=x", "the chart sets it"),
         ("podAnnotations.checksum/settings=x", "the chart sets it"),
         ("watch.enabled=true", "needs watch.secretName"),
         (f"{WATCHED},watch.webhook=http://127.0.0.1:1", "webhook"),
-        (r"durable=true,config.log\.flush\.interval\.messages=9", "would override durable"),
-        ("durable=true,extraEnv[0].name=KAFKA_LOG_FLUSH_INTERVAL_MESSAGES", "would override durable"),
+        (f"auth.nodeSecretName=nodes,{ACL}", "needs auth.acls=true"),
+        ("external.enabled=true", "external.allowAnonymous=true"),
         ("image.digest=latest", "digest"),
         ("config.node\\.id=1", "the chart sets it"),
     ],

@@ -128,7 +128,7 @@ def test_one_node_grows_to_three(kubernetes):
 
 
 def test_combined_nodes_roll_and_stop_one_at_a_time(kubernetes):
-    helm(kubernetes, "external.enabled=true", "spread.rackFromZone=true")
+    helm(kubernetes, "external.enabled=true", "external.allowAnonymous=true", "spread.rackFromZone=true")
     cluster_id = await_healthy(kubernetes)
     assert "zone-a" in str(barnabas(kubernetes, "config get broker 1 broker.rack"))
     with load(kubernetes, f"{HOST}:31090,{HOST}:31091"):

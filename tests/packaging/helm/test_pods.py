@@ -1,6 +1,7 @@
 """Synced writes, lost volumes and the watcher, with the rendered commands on real processes."""
 
 import json
+import shutil
 
 import pytest
 
@@ -32,7 +33,7 @@ def run_in_watcher(pods, line):
 
 @pytest.mark.parametrize("layout", mark_long(["single", "combined", "dedicated"], "combined", "dedicated"))
 def test_writes_are_synced_and_a_dead_pod_is_reported(layout, tmp_path):
-    values = f"layout={layout},durable=true,{SECURED},{WATCHED},{WITHOUT_PROXY},watch.interval=500ms,watch.hold=0s"
+    values = f"layout={layout},{SECURED},{WATCHED},{WITHOUT_PROXY},watch.interval=500ms,watch.hold=0s"
     with running_receiver() as receiver, LocalPods(tmp_path, render(values)) as pods:
         pods.secrets = {
             "tls": build_tls_secret(pods.addresses.values()),
@@ -54,6 +55,27 @@ def test_writes_are_synced_and_a_dead_pod_is_reported(layout, tmp_path):
             lambda text: pods.addresses["kafka-0"] in text,
         )
         assert SECRET not in watcher.log_text()
+
+
+def test_an_upgrade_stores_only_the_passwords_that_have_changed(tmp_path):
+    """Storing a password closes the user's connections."""
+    with LocalPods(
+        tmp_path, render("layout=single,auth.nodeSecretName=nodes,auth.usersSecretName=users,auth.acls=true")
+    ) as pods:
+
+        def run_hook(**users):
+            pods.secrets["users"] = users
+            job = pods.spawn("kafka-users")
+            assert job.process.wait(DEADLINE_S) == 0, job.log_text()
+            output = job.log_text()
+            shutil.rmtree(job.directory)
+            return output
+
+        pods.secrets = {"nodes": {"password": "of the nodes"}}
+        pods.spawn("kafka-0").await_ready()
+        run_hook(shop='a "b" \\c; ü\n', billing="first")
+        output = run_hook(shop='a "b" \\c; ü\n', billing="second")
+        assert "billing" in output and "shop" not in output
 
 
 def test_empty_pods_do_not_join_a_cluster_whose_last_node_is_stopping(tmp_path):

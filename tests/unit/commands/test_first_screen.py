@@ -89,6 +89,13 @@ def test_suggested_commands_name_the_node_if_they_would_reach_another_cluster(mo
     assert "  barnabas produce greetings hello -b 127.0.0.1:9092\n" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(("syncs", "line"), [(True, "Writes are synced"), (False, "Writes are not synced")])
+def test_the_summary_says_whether_writes_are_synced(syncs, line, capsys) -> None:
+    summary = serve_summary.Summary(load_node_config(syncs_by_default=syncs).config)
+    summary.on_ready([Endpoint("PLAINTEXT", "PLAINTEXT", "127.0.0.1", 9092)], {})
+    assert line in capsys.readouterr().out
+
+
 def test_only_the_default_address_without_a_saved_connection_is_the_default_node() -> None:
     assert Target().is_default_node and Target("localhost").is_default_node and Target("127.0.0.1:9092").is_default_node
     others = Target("localhost:9192"), Target(config="admin.properties"), Target(hint="You may not read the file.")

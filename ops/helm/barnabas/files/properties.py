@@ -17,6 +17,7 @@ FIRST_CONTROLLER_ID = 9000
 """Of dedicated controllers. The id of a broker is its pod's ordinal."""
 PORTS = {"INTERNAL": 9091, "CLIENT": 9092, "CONTROLLER": 9093, "EXTERNAL": 9094}
 SCRAM = ("SCRAM-SHA-512", "SCRAM-SHA-256")
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
 TRUST_STORE = {"ssl.truststore.type": "PEM", "ssl.truststore.location": "/etc/barnabas/tls/ca.crt"}
 KEY_STORE = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(RUN / "keystore.pem")}
 
@@ -111,6 +112,7 @@ def _sasl_properties(listeners: list[str], password: str) -> Properties:
         "sasl.enabled.mechanisms": ",".join(("PLAIN", *SCRAM)),
         "sasl.mechanism.inter.broker.protocol": "PLAIN",
         "sasl.mechanism.controller.protocol": "PLAIN",
+        "barnabas.sasl.revocation.enable": True,
     }
     # A broker without a controller listener needs that listener's login too.
     for name in dict.fromkeys([*listeners, "CONTROLLER"]):
@@ -122,14 +124,21 @@ def _sasl_properties(listeners: list[str], password: str) -> Properties:
         if is_for_nodes:
             found[f"{prefix}.plain.sasl.jaas.config"] = _plain_login(password, f"user_{NODE_USER}")
         for mechanism in SCRAM * (name != "CONTROLLER"):
-            module = "org.apache.kafka.common.security.scram.ScramLoginModule"
-            found[f"{prefix}.{mechanism.lower()}.sasl.jaas.config"] = f"{module} required;"
+            found[f"{prefix}.{mechanism.lower()}.sasl.jaas.config"] = f"{SCRAM_MODULE} required;"
     return found
 
 
+def _quote(text: str) -> str:
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def scram_login(user: str, password: str) -> Properties:
+    login = f"{SCRAM_MODULE} required username={_quote(user)} password={_quote(password)};"
+    return {"sasl.mechanism": SCRAM[0], "sasl.jaas.config": login}
+
+
 def _plain_login(password: str, *more_keys: str) -> str:
-    quoted = password.replace("\\", "\\\\").replace('"', '\\"')
-    options = " ".join(f'{key}="{quoted}"' for key in ("password", *more_keys))
+    options = " ".join(f"{key}={_quote(password)}" for key in ("password", *more_keys))
     return f'org.apache.kafka.common.security.plain.PlainLoginModule required username="{NODE_USER}" {options};'
 
 

@@ -54,6 +54,17 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ if .Values.auth.nodeSecretName }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
+{{/* Not empty if config or extraEnv sets one of the keys: include "barnabas.setsKey" (list $ KEY...) */}}
+{{- define "barnabas.setsKey" -}}
+{{- $values := (first .).Values }}
+{{- range $key := rest . }}
+{{- if hasKey $values.config $key }}yes{{ end }}
+{{- range $values.extraEnv }}
+{{- if regexMatch (printf "^KAFKA_(CFG_)?%s$" ($key | upper | replace "." "_")) .name }}yes{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The StatefulSets, as JSON. */}}
 {{- define "barnabas.pools" -}}
 {{- $name := include "barnabas.name" . }}
@@ -72,13 +83,14 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- range until (get (dict "single" 1 "combined" 3 "dedicated" .Values.controllers.replicas) .Values.layout | int) }}
 {{- $controllers = append $controllers (printf "%s%s-%d" $name ($isDedicated | ternary "-controller" "") .) }}
 {{- end }}
+{{- $flushKeys := list . "log.flush.interval.messages" "log.flush.interval.ms" "log.flush.scheduler.interval.ms" }}
 {{- dict
   "domain" (include "barnabas.domain" .)
   "controllers" $controllers
   "is_dedicated" $isDedicated
   "replication_factor" (include "barnabas.brokerCount" . | int | min 3)
   "protocol" (include "barnabas.protocol" .)
-  "is_durable" (.Values.durable | default false)
+  "is_durable" (and (.Values.durable | default false) (empty (include "barnabas.setsKey" $flushKeys)))
   "has_acls" .Values.auth.acls
   "super_users" .Values.auth.superUsers
   "external" (.Values.external.enabled | ternary (pick .Values.external "type" "host" "firstNodePort") nil)

@@ -13,20 +13,19 @@
 {{- if and .Values.auth.superUsers (not .Values.auth.acls) }}
 {{- fail "auth.superUsers has no effect without auth.acls=true" }}
 {{- end }}
-{{- if .Values.durable }}
-{{- if ne (dig "log.flush.interval.messages" 1 .Values.config | toString) "1" }}
-{{- fail "log.flush.interval.messages in config would override durable=true: remove one of them" }}
-{{- end }}
-{{- range .Values.extraEnv }}
-{{- if and (regexMatch "^KAFKA_(CFG_)?LOG_FLUSH_INTERVAL_MESSAGES$" .name) (ne (toString .value) "1") }}
-{{- fail (printf "%s in extraEnv would override durable=true: remove one of them" .name) }}
-{{- end }}
-{{- end }}
+{{- $hasAuthorizer := or .Values.auth.acls (include "barnabas.setsKey" (list . "authorizer.class.name")) }}
+{{- if and .Values.auth.nodeSecretName (.Values.apply | default dict).acls (not $hasAuthorizer) }}
+{{- fail "apply.acls needs auth.acls=true: without it, every user that logs in may do everything" }}
 {{- end }}
 {{- with .Values.watch }}
 {{- if and .enabled (not .secretName) }}
 {{- fail "watch.enabled needs watch.secretName: a Secret with the receivers' URLs in the key webhook, ping or both" }}
 {{- end }}
+{{- end }}
+{{- /* With --reuse-values, an older release lacks the value, and stays open. */}}
+{{- $hasLogins := or .Values.auth.nodeSecretName (include "barnabas.setsKey" (list . "ssl.client.auth" "listener.name.external.ssl.client.auth")) }}
+{{- if and .Values.external.enabled (not $hasLogins) (not (dig "allowAnonymous" true .Values.external)) }}
+{{- fail "anyone who reaches the external ports could read and delete all data: set auth.nodeSecretName, or external.allowAnonymous=true" }}
 {{- end }}
 {{- if and .Values.external.enabled (eq .Values.external.type "LoadBalancer") }}
 {{- if or (not .Values.external.host) (and (gt $brokers 1) (not (contains "{ordinal}" .Values.external.host))) }}

@@ -106,7 +106,13 @@ warn_of_data_in_file() { # warn_of_data_in_file PROPERTIES_FILE
     fi
 }
 
+# A new node does not start there. One with data does, because a refusal would only take that data offline.
 warn_of_anonymous_volume() { # warn_of_anonymous_volume REASON
+    if is_data_folder_unused; then
+        say "the data would not be in your volume on $PARENT, but in an anonymous volume on $DATA, because $1." \
+            "A new container would not have it. Mount a writable volume on $DATA, or a tmpfs if you do not need the data"
+        exit 1
+    fi
     say "WARNING: the data is not in your volume on $PARENT, but in an anonymous volume on $DATA, because $1." \
         "After \`docker compose down\` or \`docker rm\`, a new container will not have it. To keep it, stop this" \
         "container, run \`docker cp -a CONTAINER:$DATA FOLDER\`, and mount that folder on $DATA"
