@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench import fairness, headline, processes, run, starts, transaction_syncs
+from bench import fairness, headline, processes, run, starts, synced_writes, transaction_syncs
 from bench.aged import __main__ as aged
 from bench.capacity import bytecodes, durable, produce, results
 from bench.capacity.__main__ import select_rows
@@ -215,6 +215,7 @@ def test_the_pages_show_the_stored_results():
     measured.append(durable.section(results.load(data=durable.DATA)))
     measured.append(distance_page.section(Results(distance_page.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
+    measured.append(synced_writes.section(Results(synced_writes.DATA)))
     for section in *results.sections(results.load()), *measured:
         for part in section.parts():
             assert part.applied() == (ROOT / part.page).read_text(), (part.page, part.name)
