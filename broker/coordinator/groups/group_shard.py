@@ -43,7 +43,7 @@ from protocol.coordinator.group import (
 from protocol.coordinator.partitioning import table_position
 from protocol.coordinator.serde import GROUP_RECORDS, CoordinatorRecord, record_types_of
 from protocol.errors import ApiError, DecodeError, ErrorCode
-from protocol.ids import ZERO_UUID, TopicPartition, Uuid
+from protocol.ids import TopicPartition, Uuid
 from protocol.messages.delete_groups import DeleteGroupsResponse
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.list_groups import ListGroupsResponse
@@ -289,11 +289,11 @@ class GroupShard:
         self.share.initialize_added_partitions()
         self.classic.growth.on_topics_changed()
 
-    def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
-        """Removes the offsets of deleted topics. `topics` maps the name of each deleted topic to its topic ids."""
+    def on_topics_deleted(self, topics: Mapping[str, Set[Uuid]]) -> None:
+        """Removes the offsets of deleted topics. `topics` is as in `DeletedTopics.remove`, and all shards share it."""
         self.classic.growth.on_topics_deleted(topics)
         self._stale_commits.on_topics_deleted(topics)
-        self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
+        self._deleted_topics.remove(topics, self._end_offset)
         self.share.drop_deleted_topics()
 
     def _has_all_offsets(self, group: ClassicGroup) -> bool:
