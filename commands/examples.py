@@ -118,6 +118,7 @@ acl list
 acl remove User:alice
 cluster info
 cluster health
+cluster health --wait 60s
 cluster can-stop 2 --wait --timeout 10m
 cluster dirs
 cluster elect

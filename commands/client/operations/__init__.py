@@ -15,7 +15,13 @@ from common.quantities import parse_duration, parse_size
 def add(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
     add_action(actions, "info", _run, "show the nodes, the quorum and the feature levels")
-    add_action(actions, "health", _run, "show in one line whether the cluster is healthy (exit code 1 if not)")
+    health = add_action(actions, "health", _run, "show in one line whether the cluster is healthy (exit code 1 if not)")
+    health.add_argument(
+        "--wait",
+        type=parse_duration,
+        metavar="TIME",
+        help="wait this long, such as 60s, for it to start and be healthy",
+    )
 
     directories = add_action(actions, "dirs", _run, "show how full the log directories are")
     directories.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")

@@ -22,6 +22,7 @@ from client.cluster import brokers
 from client.errors import NodeTlsError, RefusedError, UnreachableError
 from client.log_dirs import Directory, describe_log_dirs
 from client.offsets import unusable_logs
+from client.settings import Settings
 from client.topics import Topic, all_topics, find_hidden_topics
 from commands.arguments import client_of, output_format
 from commands.terminal.rows import OutputMode, Row, show
@@ -32,19 +33,42 @@ from protocol.extensions.apply_status import ApplyState, ApplyStatus
 from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
 from protocol.ids import TopicPartition
 
-FILE_POLL_S: Final = 0.2
+POLL_S: Final = 0.2
 _VOTER_PROBLEMS: Final = ("voters_down", "voters_lagging", "voters_disk_full", "voters_certificate_expired")
 
 
 def run(options: argparse.Namespace) -> int:
-    with client_of(options) as client:
-        row = health(client)
+    if options.wait:
+        with client_of(options, Settings(contact_timeout_s=options.wait, api_timeout_s=options.wait)) as client:
+            row = _await_health(client, options.wait)
+    else:
+        with client_of(options) as client:
+            row = health(client)
     form = output_format(options)
     if form is OutputMode.TABLE:
         print(sentence(row))
     else:
         show([row], (), form)
     return OK if row["is_healthy"] else FAILED
+
+
+def _await_health(client: Client, wait_s: float) -> Row:
+    """Checks until the cluster is healthy or the time is up, and returns the last result.
+
+    An unreachable cluster may still be starting. Other errors, such as a wrong password, are raised at once.
+    """
+    deadline_s = time.monotonic() + wait_s
+    while True:
+        try:
+            with client.timeout(max(deadline_s - time.monotonic(), BROKER_TIMEOUT_S)):
+                client.retry(client.fresh_view)
+                row = health(client)
+            if row["is_healthy"] or time.monotonic() >= deadline_s:
+                return row
+        except UnreachableError:
+            if time.monotonic() + POLL_S >= deadline_s:
+                raise
+        time.sleep(POLL_S)
 
 
 def health(client: Client) -> Row:
@@ -120,7 +144,7 @@ def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplySta
     client.warn(f"the cluster file is not applied yet; waiting for up to {client.api_timeout_s:g} s")
     deadline_s = time.monotonic() + client.api_timeout_s
     while True:
-        time.sleep(FILE_POLL_S)
+        time.sleep(POLL_S)
         files = _cluster_files(client, client.retry(client.fresh_view).nodes.keys() - unreachable)
         if time.monotonic() > deadline_s or not any(each.is_new_cluster for each in files):
             return files
