@@ -2,6 +2,7 @@
 
 The test's process uses `barnabas/testing` to start the node's process (`main.py`), and controls the node through a
 socket pair. Requests from Kafka clients pass through `faults.py`. Connections to other nodes pass through `links.py`.
+`activity.py` watches what consumers do, and `memberships.py` makes their groups rebalance or expire.
 
 A test node runs the normal broker code, with three differences. A hidden command starts it. It never syncs files. And
 its event loop can simulate network partitions between nodes. No configuration key, environment variable or port of a

@@ -1,8 +1,8 @@
 """Errors in a test's requests to its node."""
 
 
-class UnknownNameError(Exception):
-    """A test has named an API or an error code that does not exist."""
+class InvalidRequestError(Exception):
+    """A test has asked for something impossible, such as a fault in an API that does not exist."""
 
 
 class ConversionError(Exception):

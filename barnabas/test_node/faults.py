@@ -10,6 +10,8 @@ Details that matter to a test:
 
 - If several faults match a request, the one that was added first applies. After a delay, another fault can still fail
   the request or close its connection.
+- A fault for a group, topic or partition fails only that part of a request (`fault_scope.py`). A delay or a closed
+  connection affects the whole request.
 - In a cluster, each node counts separately how many `times` a fault has applied.
 - Clearing the faults does not shorten a delay that has begun. If a request is still delayed at the end of the test, its
   connection is closed.
@@ -21,42 +23,75 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from struct import Struct
+from functools import cached_property
+from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from barnabas.test_node.errors import UnknownNameError
+from barnabas.test_node.activity import Activity
+from barnabas.test_node.errors import InvalidRequestError
+from barnabas.test_node.interception import ClientRequest, on_response
+from barnabas.testing.errors import describe_missing
 from barnabas.testing.messages import Fault
 from broker.api.dispatch import Dispatcher, ServedApi
 from broker.api.handlers.context import NodeServices
 from broker.network.server.connection import Connection
-from broker.network.server.outcome import CloseConnectionError, Frame, Outcome, Parked, Parts, Unfinished
-from protocol.apis import APIS
+from broker.network.server.outcome import CloseConnectionError, Frame, Outcome, Parked, Parts
+from protocol.apis import APIS, FETCH
 from protocol.errors import ApiError, ErrorCode
 
-_HEADER: Final = Struct(">hhih")
-"""The fixed fields of a request header: API key, version, correlation id and the size of the client id."""
+MESSAGE: Final = "a test injected this fault"
 
 
 class _Rule:
-    def __init__(self, fault: Fault, served: Mapping[int, ServedApi]) -> None:
+    def __init__(self, fault: Fault, served: Mapping[int, ServedApi], services: NodeServices, directory: Path) -> None:
         self.fault = fault
         self.api_key = _api_key(fault.api, served)
         self.code = _error_code(fault.error) if fault.error else None
         self.is_delay = self.code is None and not fault.disconnects
-        self.left = fault.times
+        self.scope = None
+        if (fault.group, fault.topic, fault.partition) != (None, None, None):
+            from barnabas.test_node.fault_scope import Scope  # Few tests need it, and every start would pay for it.
 
-    def takes(self, api_key: int, client_id: str) -> bool:
-        return self.api_key == api_key and self.fault.client_id in (None, client_id) and self.left != 0
+            self.scope = Scope(fault, self.api_key, services)
+        self._services = services
+        self._left = fault.times
+        self._hits_file = directory / fault.hits_file
+
+    def takes(self, request: ClientRequest) -> bool:
+        return (
+            self.api_key == request.api_key
+            and self.fault.client_id in (None, request.client_id)
+            and self._left != 0
+            and (self.scope is None or self.scope.matches(request.body, request.version))
+        )
+
+    def count_hit(self) -> None:
+        if self._left is not None:
+            self._left -= 1
+        with self._hits_file.open("ab") as file:
+            file.write(b".")
+
+    @cached_property
+    def partial_dispatcher(self) -> Dispatcher:
+        """A dispatcher that fails the part of each request that is in this rule's scope."""
+        assert self.scope is not None and self.code is not None
+        dispatcher = Dispatcher(self._services)
+        served = dispatcher.served[self.api_key]
+        served.handle = self.scope.fail_part(served.load(self._services.authorizer), self.code, MESSAGE)
+        served.handle_fast_path = None
+        return dispatcher
 
 
 class Faults:
-    def __init__(self, dispatcher: Dispatcher, services: NodeServices, own_listener: str) -> None:
+    def __init__(self, dispatcher: Dispatcher, services: NodeServices, own_listener: str, directory: Path) -> None:
         """Wraps the dispatcher with fault injection. Requests on the listener `own_listener` are never affected by
-        faults.
+        faults. Hits are counted in files in `directory`.
         """
         self._dispatcher = dispatcher
         self._services = services
         self._own_listener = own_listener
+        self._directory = directory
+        self.activity = Activity(services)
         self._rules: list[_Rule] = []
         self._refusing: dict[tuple[int, ErrorCode], Dispatcher] = {}
         self._reconnected: asyncio.Future[None] | None = None
@@ -67,8 +102,8 @@ class Faults:
         self._test_ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def add(self, fault: Fault) -> None:
-        """Adds a fault. Raises UnknownNameError if its API or error code does not exist."""
-        self._rules.append(_Rule(fault, self._dispatcher.served))
+        """Adds a fault. Raises InvalidRequestError if its API, error code or scope is invalid."""
+        self._rules.append(_Rule(fault, self._dispatcher.served, self._services, self._directory))
 
     def clear(self) -> None:
         self._rules.clear()
@@ -99,7 +134,7 @@ class Faults:
             return self._dispatcher.start(frame, connection)
         if self._reconnected is not None:
             return self._start_later(bytes(frame), connection)
-        return self._hold_back(self._start(frame, connection))
+        return on_response(self._start(frame, connection), self._hold_back)
 
     async def _start_later(self, frame: bytes, connection: Connection) -> Parts | Parked | None:
         while self._reconnected is not None:
@@ -107,24 +142,22 @@ class Faults:
         return await _result(self.start(frame, connection))
 
     def _start(self, frame: Frame, connection: Connection, *, was_delayed: bool = False) -> Outcome:
-        rule = self._rule_for(frame, was_delayed) if self._rules else None
+        request = ClientRequest(frame, connection, self._dispatcher.served)
+        rule = next((each for each in self._rules if not (was_delayed and each.is_delay) and each.takes(request)), None)
         if rule is None:
-            return self._dispatcher.start(frame, connection)
-        if rule.left is not None:
-            rule.left -= 1
+            if self.activity.is_commit_of_expired_member(request):
+                return self._refusing_dispatcher(request.api_key, ErrorCode.UNKNOWN_MEMBER_ID).start(frame, connection)
+            return self.activity.watch(request, lambda: self._dispatcher.start(frame, connection))
+        rule.count_hit()
         if rule.code is not None:
-            return self._refusing_dispatcher(rule.api_key, rule.code).start(frame, connection)
+            if rule.scope is None or rule.scope.is_whole_request(request.version):
+                return self._refusing_dispatcher(rule.api_key, rule.code).start(frame, connection)
+            if rule.api_key == FETCH:
+                self.activity.note_fetch(request, fails=rule.scope.covers)
+            return rule.partial_dispatcher.start(frame, connection)
         if rule.fault.disconnects:
             return _drop_response(self._dispatcher.start(frame, connection)) if rule.fault.is_late else _hang_up()
         return self._delay(rule.fault.delay_s, bytes(frame), connection, self._test_ended)
-
-    def _rule_for(self, frame: Frame, was_delayed: bool) -> _Rule | None:
-        if len(frame) < _HEADER.size:
-            return None
-        api_key, _, _, size = _HEADER.unpack_from(frame)
-        client_id = bytes(frame[_HEADER.size : _HEADER.size + max(size, 0)]).decode(errors="replace")
-        rules = (rule for rule in self._rules if not (was_delayed and rule.is_delay))
-        return next((rule for rule in rules if rule.takes(api_key, client_id)), None)
 
     async def _delay(
         self, delay_s: float, frame: bytes, connection: Connection, test_ended: asyncio.Future[None]
@@ -143,27 +176,16 @@ class Faults:
             served.load()
 
             def refuse(request: Any, context: Any) -> NoReturn:
-                raise ApiError(code, "a test injected this fault")
+                raise ApiError(code, MESSAGE)
 
             served.handle, served.handle_fast_path = refuse, None
         return dispatcher
 
-    def _hold_back(self, outcome: Outcome) -> Outcome:
-        """Delays a pending response while a simulated network partition separates the node from its clients."""
-        if outcome is None or isinstance(outcome, list | Parked):
-            return self._hold(outcome)
-        return self._hold_later(outcome)
-
-    async def _hold_later(self, request: Unfinished) -> Parts | Parked | None:
-        return self._hold(await request)
-
-    def _hold(self, response: Parts | Parked | None) -> Parts | Parked | None:
-        if isinstance(response, Parked):
-            finish = response.finish
-            response.finish = lambda done: self._hold(finish(done))
-        elif response is not None and self._reconnected is not None:
-            return Parked(self._reconnected, lambda _: self._hold(response), cancel_on_disconnect=False)
-        return response
+    def _hold_back(self, response: Parts) -> Parts | Parked:
+        """Delays a response while a simulated network partition separates the node from its clients."""
+        if self._reconnected is None:
+            return response
+        return Parked(self._reconnected, lambda _: self._hold_back(response), cancel_on_disconnect=False)
 
 
 async def _result(outcome: Outcome) -> Parts | Parked | None:
@@ -171,7 +193,7 @@ async def _result(outcome: Outcome) -> Parts | Parked | None:
 
 
 def _hang_up() -> NoReturn:
-    raise CloseConnectionError("a test injected this fault")
+    raise CloseConnectionError(MESSAGE)
 
 
 async def _drop_response(outcome: Outcome) -> Parked | None:
@@ -188,7 +210,7 @@ def _api_key(text: str, served: Mapping[int, ServedApi]) -> int:
     by_name = {name.lower(): key for name, key in names.items()}
     key = int(text) if text.isdigit() else by_name.get(text.lower(), -1)
     if key not in served:
-        raise UnknownNameError(f"there is no API {text}; there are {', '.join(names)}")
+        raise InvalidRequestError(f"{describe_missing('API', text, list(names))}; there are {', '.join(names)}")
     return key
 
 
@@ -196,4 +218,5 @@ def _error_code(text: str) -> ErrorCode:
     try:
         return ErrorCode(int(text)) if text.lstrip("-").isdigit() else ErrorCode[text.upper()]
     except (KeyError, ValueError):
-        raise UnknownNameError(f"there is no error code {text}; NOT_LEADER_OR_FOLLOWER, or 6, would be one") from None
+        missing = describe_missing("error code", text, list(ErrorCode.__members__))
+        raise InvalidRequestError(f"{missing}; NOT_LEADER_OR_FOLLOWER, or 6, would be one") from None

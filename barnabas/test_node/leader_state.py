@@ -54,7 +54,14 @@ def is_ready(node: Node, request: LeaderRequest) -> bool:
 def log_ends(node: Node, request: LogEnds) -> list[LogEnd]:
     logs = {partition: node.broker.replicas.replica(request.topic, partition).log for partition in request.partitions}
     return [
-        LogEnd(partition, log.high_watermark, log.log_end_offset, log.last_stable_offset < log.high_watermark)
+        LogEnd(
+            partition,
+            log.log_start_offset,
+            log.high_watermark,
+            log.log_end_offset,
+            log.last_stable_offset < log.high_watermark,
+            log.config.is_compacted or any(each.is_transactional for each in log.producer_state.producers.values()),
+        )
         for partition, log in logs.items()
     ]
 

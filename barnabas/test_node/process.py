@@ -22,7 +22,7 @@ from typing import Any, Final, NoReturn, get_args
 
 import msgspec
 
-from barnabas.test_node.errors import ConversionError, UnknownNameError
+from barnabas.test_node.errors import ConversionError, InvalidRequestError
 from barnabas.test_node.links import LinkLoop
 from barnabas.test_node.node import TestedNode
 from barnabas.testing.encoding import LENGTH_BYTES, TOKEN, frame
@@ -135,7 +135,7 @@ class _Process:
             return {"result": await self._tested.handle(request)}
         except ApiError as error:
             return {"failure": f"{error.code.name}: {error.message or error.code.message}"}
-        except (UnknownNameError, ConversionError, StartupError, OSError) as error:
+        except (InvalidRequestError, ConversionError, StartupError, OSError) as error:
             return {"failure": str(error)}
         except Exception as error:
             logger.exception("a request of the test API failed")

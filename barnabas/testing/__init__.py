@@ -5,7 +5,7 @@
     with Broker() as broker:
         producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
 
-With pytest there is no need to import anything: ask for the fixture `kafka`, or `kafka_cluster`.
+With pytest there is no need to import anything: ask for the fixture `kafka`, `secure_kafka` or `kafka_cluster`.
 
 This folder is installed under two names. In the main Barnabas package, it is `barnabas.testing`. In the separate
 package pytest-barnabas (see `pyproject.toml` in this folder), it is `pytest_barnabas`. To work under both names, its
@@ -15,15 +15,25 @@ modules use relative imports for each other. Their only other imports are the st
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-__all__ = ["Broker", "BrokerError", "Cluster", "Record"]
+__all__ = ["Broker", "BrokerError", "ClientSettings", "Cluster", "InjectedFault", "Record", "UnusedFaultWarning"]
 
 if TYPE_CHECKING:
     from .broker import Broker
+    from .client_settings import ClientSettings
     from .cluster import Cluster
-    from .errors import BrokerError
+    from .errors import BrokerError, UnusedFaultWarning
+    from .faults import InjectedFault
     from .messages import Record
 else:
-    _MODULES = {"Broker": "broker", "BrokerError": "errors", "Cluster": "cluster", "Record": "messages"}
+    _MODULES = {
+        "Broker": "broker",
+        "BrokerError": "errors",
+        "Cluster": "cluster",
+        "Record": "messages",
+        "ClientSettings": "client_settings",
+        "InjectedFault": "faults",
+        "UnusedFaultWarning": "errors",
+    }
 
     def __getattr__(name: str) -> type:
         """Imports a class at its first use, because pytest imports this package in every run."""

@@ -33,10 +33,14 @@ class Broker(Helpers):
     """
 
     @check_arguments
-    def __init__(self, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None) -> None:
+    def __init__(
+        self, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None, secure: bool = False
+    ) -> None:
         """Configures a broker without starting it. `config` takes the same keys as a `server.properties` file. `apply`
-        is a file in the format of `barnabas apply`. The file is applied after the start and after each reset.
+        is a file in the format of `barnabas apply`. The file is applied after the start and after each reset. With
+        `secure`, clients need TLS, a password and ACLs, which the method `client` provides.
         """
+        super().__init__(secure)
         self._config = node_settings(config, apply)
         self._cluster: Members | None = None
         self._was_ended = False
@@ -49,7 +53,7 @@ class Broker(Helpers):
     def start(self) -> Self:
         """Starts the broker, or restarts it after `kill`, and returns it once it is ready."""
         if self._cluster is None:
-            self._cluster = Members(1, self._config)
+            self._cluster = Members(1, self._config, is_secure=self._is_secure)
         if not self._member.process.is_running:
             try:
                 self._cluster.start(1)
@@ -60,6 +64,7 @@ class Broker(Helpers):
 
     def stop(self) -> None:
         """Stops the broker and removes its data."""
+        self._keep_hits()
         if self._keeps_address and self._cluster is not None and self._cluster.is_own:
             self.kill()
             self._member.process.deferred.clear()
@@ -87,6 +92,8 @@ class Broker(Helpers):
 
         If the broker was created with `apply=FILE`, that file is applied again.
         """
+        self._keep_hits()
+        self._faults.clear()
         if self._cluster is None:
             self._was_ended = False
             self.start()

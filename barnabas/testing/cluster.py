@@ -32,11 +32,18 @@ class Cluster(Helpers):
 
     @check_arguments
     def __init__(
-        self, nodes: int = 3, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None
+        self,
+        nodes: int = 3,
+        config: Mapping[str, str] | None = None,
+        *,
+        apply: str | PathLike[str] | None = None,
+        secure: bool = False,
     ) -> None:
         """Configures a cluster without starting it. `config` has `server.properties` settings that apply to all nodes.
-        `apply` is a file for `barnabas apply`.
+        `apply` is a file for `barnabas apply`. With `secure`, clients need TLS, a password and ACLs, which the method
+        `client` provides.
         """
+        super().__init__(secure)
         if nodes < 1:
             raise ValueError("a cluster has at least one node")
         self._count = nodes
@@ -63,7 +70,7 @@ class Cluster(Helpers):
         Without arguments, starts all nodes that are not running.
         """
         if self._nodes is None:
-            self._nodes = Members(self._count, self._config)
+            self._nodes = Members(self._count, self._config, is_secure=self._is_secure)
         for node in nodes:
             self._member(node)
         down = [member.id for member in self._nodes.by_id.values() if not member.process.is_running]
@@ -77,6 +84,7 @@ class Cluster(Helpers):
 
     def close(self) -> None:
         """Stops all nodes and removes their data."""
+        self._keep_hits()
         members, self._nodes = self._nodes, None
         if members is not None:
             members.close()

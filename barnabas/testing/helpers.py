@@ -1,7 +1,8 @@
 """The methods that `Broker` and `Cluster` share: writing and reading records, inspecting groups, injecting faults.
 
 The methods use the nodes' control channel, so injected faults do not affect them. They may be called from a coroutine.
-Only the methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
+Only the methods that wait for clients have async variants. Those methods also take `meanwhile`, a function that they
+call again and again while they wait, for a consumer that the test polls itself.
 
 Like a consumer, the methods see only replicated records, and so they sometimes have to wait:
 
@@ -14,45 +15,55 @@ The environment variable BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, an
 
 from __future__ import annotations
 
-import asyncio
 import datetime
 import json
 import time
 import zlib
 from abc import ABC, abstractmethod
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from decimal import Decimal
-from difflib import get_close_matches
-from typing import Any, NoReturn, TypeVar
+from functools import partial
+from pathlib import Path
+from typing import Any, NoReturn
 from uuid import UUID
 
-from . import clock
 from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
-from .errors import BrokerError
+from .client_settings import ClientSettings
+from .errors import BrokerError, describe_missing
+from .faults import InjectedFault
+from .groups import TIMEOUT_S, RunningGroup
 from .members import Member
 from .messages import (
     ClearFaults,
     ConfigureGroup,
+    CreateClient,
     CreateTopic,
     Decode,
     Encode,
     Fault,
     JavaPartition,
+    LogEnd,
     Produce,
     Record,
     Refusals,
-    Topics,
 )
-from .queries import PAUSE_S, Queries, retry
-from .timeouts import scale_timeout
+from .queries import Queries, retry
 from .values import to_json
+from .waiting import Deadline, Meanwhile, Steps, run_async, run_blocking
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
-T = TypeVar("T")
-
 
 class Helpers(ABC):
+    def __init__(self, is_secure: bool) -> None:
+        self._is_secure = is_secure
+        self._faults: list[InjectedFault] = []
+        """The faults that were injected since the last reset."""
+
+    @property
+    @abstractmethod
+    def bootstrap_servers(self) -> str: ...
+
     @property
     @abstractmethod
     def _all_members(self) -> list[Member]: ...
@@ -192,20 +203,32 @@ class Helpers(ABC):
         return self._queries.records(topic, uncommitted=uncommitted)
 
     def wait_for_records(
-        self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
+        self,
+        topic: str,
+        count: int = 1,
+        *,
+        timeout: float = 10.0,
+        uncommitted: bool = False,
+        meanwhile: Meanwhile = None,
     ) -> list[Record]:
         """Waits until a topic exists and has at least `count` records, and returns all of the topic's records. Raises
         TimeoutError.
         """
-        return _run_blocking(self._until_records(topic, count, timeout, uncommitted), "wait_for_records_async")
+        return run_blocking(
+            self._until_records(topic, count, timeout, uncommitted), meanwhile, "wait_for_records_async"
+        )
 
     async def wait_for_records_async(
-        self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
+        self,
+        topic: str,
+        count: int = 1,
+        *,
+        timeout: float = 10.0,
+        uncommitted: bool = False,
+        meanwhile: Meanwhile = None,
     ) -> list[Record]:
-        """Waits until a topic exists and has at least `count` records, and returns all of the topic's records. Other
-        tasks run meanwhile. Raises TimeoutError.
-        """
-        return await _run_async(self._until_records(topic, count, timeout, uncommitted))
+        """The form of `wait_for_records` for coroutines."""
+        return await run_async(self._until_records(topic, count, timeout, uncommitted), meanwhile)
 
     # Groups.
 
@@ -247,63 +270,214 @@ class Helpers(ABC):
                 lag[name, record.partition] += not any(first <= record.offset <= last for first, last in runs)
         return lag
 
-    def wait_until_consumed(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
+    def wait_until_consumed(
+        self, topic: str, group: str, *, timeout: float = 10.0, meanwhile: Meanwhile = None
+    ) -> None:
         """Waits until the topic and the group exist, and the group has committed offsets up to the end of the topic.
         Raises TimeoutError.
         """
-        _run_blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
+        run_blocking(self._until_consumed(topic, group, timeout), meanwhile, "wait_until_consumed_async")
 
-    async def wait_until_consumed_async(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
-        """Waits until the topic and the group exist, and the group has committed offsets up to the end of the topic.
-        Other tasks run meanwhile. Raises TimeoutError.
+    async def wait_until_consumed_async(
+        self, topic: str, group: str, *, timeout: float = 10.0, meanwhile: Meanwhile = None
+    ) -> None:
+        """The form of `wait_until_consumed` for coroutines."""
+        await run_async(self._until_consumed(topic, group, timeout), meanwhile)
+
+    def wait_until_reading(
+        self, group: str, *, members: int = 1, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """Waits until the next record will reach a group, even with `auto.offset.reset=latest`.
+
+        The group is then stable with at least `members` members, and each partition has since been fetched under its
+        member's client id. Raises TimeoutError, or BrokerError if another group has the same client id and topic.
         """
-        await _run_async(self._until_consumed(topic, group, timeout))
+        run_blocking(self._group(group, timeout).until_reading(members), meanwhile, "wait_until_reading_async")
+
+    async def wait_until_reading_async(
+        self, group: str, *, members: int = 1, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """The form of `wait_until_reading` for coroutines."""
+        await run_async(self._group(group, timeout).until_reading(members), meanwhile)
+
+    def rebalance(
+        self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """Makes a group rebalance and, with `wait`, waits until all its members read again.
+
+        Eager members give up their partitions and rejoin. Cooperative members and those of the consumer protocol keep
+        their partitions.
+        """
+        run_blocking(self._group(group, timeout).rebalance(wait), meanwhile, "rebalance_async")
+
+    async def rebalance_async(
+        self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """The form of `rebalance` for coroutines."""
+        await run_async(self._group(group, timeout).rebalance(wait), meanwhile)
+
+    def expire(self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None) -> None:
+        """Removes a group's members as after a session timeout and, with `wait`, waits until they all read again.
+
+        The members lose their partitions, and their commits are refused until they have joined again.
+        """
+        run_blocking(self._group(group, timeout).expire(wait), meanwhile, "expire_async")
+
+    async def expire_async(
+        self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """The form of `expire` for coroutines."""
+        await run_async(self._group(group, timeout).expire(wait), meanwhile)
+
+    def redeliver(
+        self, group: str, *, since: Record | None = None, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """Makes a running group get its records again, as after a crash between processing and committing.
+
+        The members expire, and the offsets go back to where the group began in this test, or to the record `since` in
+        its partition. The call returns once those offsets have been fetched; `wait_until_consumed` then waits until
+        they are processed. Raises TimeoutError, or BrokerError if the group has read nothing.
+        """
+        run_blocking(self._group(group, timeout).redeliver(since), meanwhile, "redeliver_async")
+
+    async def redeliver_async(
+        self, group: str, *, since: Record | None = None, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+    ) -> None:
+        """The form of `redeliver` for coroutines."""
+        await run_async(self._group(group, timeout).redeliver(since), meanwhile)
 
     # Faults.
 
     @check_arguments
-    def fail(self, api: str | int, error: str | int, *, times: int | None = 1, client_id: str | None = None) -> None:
+    def fail(
+        self,
+        api: str | int,
+        error: str | int,
+        *,
+        times: int | None = 1,
+        client_id: str | None = None,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> InjectedFault:
         """Fails the next requests of an API: `fail("Produce", "NOT_LEADER_OR_FOLLOWER", times=3)`.
 
         `error` is a Kafka error code, by name or number. With `times=None` the fault lasts until `clear_faults`.
-        `client_id` limits the fault to one client.
+        `client_id` limits the fault to one client. With `topic`, `partition` or `group`, only the matching part of a
+        request fails, and other requests do not count.
         """
-        self._add(Fault(str(api), error=str(error), times=times, client_id=client_id))
+        return self._add(Fault(str(api), times, client_id, topic, partition, group, error=str(error)))
 
     @check_arguments
-    def delay(self, api: str | int, seconds: float, *, times: int | None = None, client_id: str | None = None) -> None:
-        """Delays requests of an API before they are processed."""
-        self._add(Fault(str(api), delay_s=seconds, times=times, client_id=client_id))
+    def delay(
+        self,
+        api: str | int,
+        seconds: float,
+        *,
+        times: int | None = None,
+        client_id: str | None = None,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> InjectedFault:
+        """Delays requests of an API before they are processed. A request is delayed whole if any part of it matches."""
+        return self._add(Fault(str(api), times, client_id, topic, partition, group, delay_s=seconds))
 
     @check_arguments
     def disconnect(
-        self, api: str | int, *, is_late: bool = False, times: int | None = 1, client_id: str | None = None
-    ) -> None:
+        self,
+        api: str | int,
+        *,
+        is_late: bool = False,
+        times: int | None = 1,
+        client_id: str | None = None,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> InjectedFault:
         """Makes the broker close the connection instead of responding, for the next `times` requests of an API.
 
         By default, the broker does not process these requests. With `is_late`, it processes them, and only the
         responses are lost.
         """
-        self._add(Fault(str(api), disconnects=True, is_late=is_late, times=times, client_id=client_id))
+        return self._add(Fault(str(api), times, client_id, topic, partition, group, disconnects=True, is_late=is_late))
 
     def clear_faults(self) -> None:
         """Removes the faults that were injected with `fail`, `delay` and `disconnect`."""
         for member in self._all_members:
             member.process.tell(ClearFaults())
 
-    def _add(self, fault: Fault) -> None:
-        for member in self._all_members or [self._first]:
+    def _add(self, fault: Fault) -> InjectedFault:
+        members = self._all_members or [self._first]
+        for member in members:
             member.process.tell(fault)
+        injected = InjectedFault(fault, [each.process.directory for each in members], lambda: self._misspelling(fault))
+        self._faults.append(injected)
+        return injected
+
+    def _misspelling(self, fault: Fault) -> str | None:
+        """Names what a fault refers to but does not exist. That is no error at first, since clients may create it."""
+        if fault.topic is not None:
+            if missing := self._missing_topic(fault.topic):
+                return missing
+            if fault.partition is not None and fault.partition not in self._queries.leaders(fault.topic):
+                return f"topic {fault.topic} has no partition {fault.partition}"
+        return None if fault.group is None else self._missing_group(fault.group)
+
+    def _keep_hits(self) -> None:
+        for fault in self._faults:
+            fault._keep_hits()
+
+    def _warn_of_unused_faults(self) -> None:
+        for fault in self._faults:
+            fault._warn_if_unused()
+
+    # Security.
+
+    @check_arguments
+    def client(self, name: str, *, all_topics: bool = False, monitor: bool = False) -> ClientSettings:
+        """Does what `barnabas client NAME` does, with the same options, and returns the application's settings.
+
+        The broker must be secure. A reset removes the user and its ACLs.
+        """
+        if not self._is_secure:
+            raise BrokerError(
+                "this broker has no TLS, passwords or ACLs: use the fixture secure_kafka, or pass secure=True to the "
+                "marker kafka_cluster, to Broker or to Cluster"
+            )
+        reachable = ",".join(member.endpoints[0] for member in self._connected)
+        request = CreateClient(name, all_topics, monitor, self.bootstrap_servers, reachable)
+        return ClientSettings(Path(self._first.process.ask(request, str)))
 
     # Reports for failed tests.
 
     def summary(self) -> str:
-        """Returns a short summary: each topic's number of records, and each group's lag."""
-        lines = [f"topic {topic}: {len(self._queries.records(topic))} record(s)" for topic in self._topics()]
-        for group in self._queries.groups():
-            lag = ", ".join(f"{topic}-{partition} {count}" for (topic, partition), count in self.lag(group).items())
-            lines.append(f"group {group}: {f'lag {lag}' if lag else 'nothing committed'}")
-        return "\n".join(lines)
+        """Returns a short summary: each topic's number of records, and each group's lag.
+
+        The numbers come from offsets, so large topics cost nothing. With transactions or compaction, some offsets have
+        no record, and the summary says "up to".
+        """
+        ends = {topic: self._queries.ends(topic) for topic in self._queries.topics()}
+        lines = [
+            f"topic {topic}: {_format_count(of_topic, lambda end: end.high_watermark - end.start_offset)} record(s)"
+            for topic, of_topic in ends.items()
+        ]
+        return "\n".join([*lines, *(self._summarize_group(group, ends) for group in self._queries.groups())])
+
+    def _summarize_group(self, group: str, ends: Mapping[str, list[LogEnd]]) -> str:
+        committed, shares = self.committed(group), self._queries.shares(group)
+
+        def count_left(topic: str, end: LogEnd) -> int:
+            key = topic, end.partition
+            done = sum(last - first + 1 for first, last in shares[key].done) if key in shares else 0
+            return max(end.high_watermark - max(committed.get(key, 0), end.start_offset) - done, 0)
+
+        lag = ", ".join(
+            f"{topic}-{end.partition} {_format_count([end], partial(count_left, topic))}"
+            for topic in sorted({topic for topic, _ in committed})
+            for end in sorted(ends.get(topic, ()), key=lambda end: end.partition)
+        )
+        return f"group {group}: {f'lag {lag}' if lag else 'nothing committed'}"
 
     def log_sizes(self) -> dict[int, int]:
         """Returns the size in bytes of each node's log output, by node id."""
@@ -340,41 +514,35 @@ class Helpers(ABC):
             raise BrokerError(f"no node can be reached: {states or 'none is started'}")
         return sorted(members, key=lambda member: member not in connected)
 
-    def _topics(self) -> list[str]:
-        topics: list[str] = self._first.process.ask(Topics(), list[str])
-        return topics
+    def _group(self, group: str, timeout: float) -> RunningGroup:
+        return RunningGroup(group, timeout, self._queries, lambda: self._all_members)
 
     @check_arguments
-    def _until_records(
-        self, topic: str, count: int, timeout: float, uncommitted: bool
-    ) -> Generator[None, None, list[Record]]:
-        timeout = scale_timeout(timeout)
-        deadline_s = clock.monotonic() + timeout
-        while True:
-            records = self._queries.records(topic, uncommitted=uncommitted)
-            missing = None if records else self._missing_topic(topic)
-            if len(records) >= count and not missing:
-                return records
-            if clock.monotonic() >= deadline_s:
-                problem = missing or f"topic {topic} has {len(records)} of {count} record(s)"
-                raise TimeoutError(f"{problem} after {timeout:g} s")
-            yield
+    def _until_records(self, topic: str, count: int, timeout: float, uncommitted: bool) -> Steps[list[Record]]:
+        records: list[Record] = []
+
+        def find_problem() -> str | None:
+            records[:] = self._queries.records(topic, uncommitted=uncommitted)
+            if not records and (missing := self._missing_topic(topic)):
+                return missing
+            return f"topic {topic} has {len(records)} of {count} record(s)" if len(records) < count else None
+
+        yield from Deadline(timeout).until(find_problem)
+        return records
 
     @check_arguments
-    def _until_consumed(self, topic: str, group: str, timeout: float) -> Generator[None, None, None]:
-        timeout = scale_timeout(timeout)
-        deadline_s = clock.monotonic() + timeout
-        while problem := self._missing_topic(topic) or self._unconsumed(topic, group):
-            if clock.monotonic() >= deadline_s:
-                raise TimeoutError(f"{problem} after {timeout:g} s")
-            yield
+    def _until_consumed(self, topic: str, group: str, timeout: float) -> Steps[None]:
+        return Deadline(timeout).until(lambda: self._missing_topic(topic) or self._unconsumed(topic, group))
+
+    def _missing_group(self, group: str) -> str | None:
+        return None if group in (groups := self._queries.groups()) else describe_missing("group", group, groups)
 
     def _missing_topic(self, topic: str) -> str | None:
-        return None if self._queries.leaders(topic) else _describe_missing("topic", topic, self._topics())
+        return None if self._queries.leaders(topic) else describe_missing("topic", topic, self._queries.topics())
 
     def _unconsumed(self, topic: str, group: str) -> str | None:
-        if group not in (groups := self._queries.groups()):
-            return _describe_missing("group", group, groups)
+        if missing := self._missing_group(group):
+            return missing
         if not self._queries.is_replicated(topic):
             return f"topic {topic} has records that are not replicated yet"
         rest = sum(self.lag(group, topic).values())
@@ -387,33 +555,7 @@ def _describe_unreachable(member: Member) -> str:
     return "paused" if member.process.is_paused else "cut off"
 
 
-def _describe_missing(kind: str, name: str, known: list[str]) -> str:
-    nearest = "".join(f" (did you mean {each}?)" for each in get_close_matches(name, known, 1))
-    return f"there is no {kind} {name}{nearest}"
-
-
-def _run_blocking(steps: Generator[None, None, T], twin: str) -> T:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        pass
-    else:
-        steps.close()
-        raise RuntimeError(f"this would block the event loop, so the call would never end; write `await ....{twin}()`")
-    while True:
-        try:
-            next(steps)
-        except StopIteration as end:
-            result: T = end.value
-            return result
-        time.sleep(PAUSE_S)
-
-
-async def _run_async(steps: Generator[None, None, T]) -> T:
-    while True:
-        try:
-            next(steps)
-        except StopIteration as end:
-            result: T = end.value
-            return result
-        await clock.sleep(PAUSE_S)
+def _format_count(ends: Iterable[LogEnd], count: Callable[[LogEnd], int]) -> str:
+    """Formats a number of offsets as a number of records, which is an upper limit if some offsets may have none."""
+    counts = [(count(end), end.may_have_gaps) for end in ends]
+    return f"{'up to ' if any(map(all, counts)) else ''}{sum(number for number, _ in counts)}"

@@ -5,6 +5,7 @@ The test process and the node run the same release (`installation.py`), so the m
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass, field
 
 
@@ -35,6 +36,8 @@ class Start:
     """The PID of the process that runs the tests. The node exits when that process ends."""
     peers: dict[int, list[int]] = field(default_factory=dict)
     """The ports of the cluster's other nodes, by node id."""
+    secret: str | None = None
+    """For a secure cluster, the hexadecimal number from which all nodes derive the CA and the passwords."""
 
 
 @dataclass
@@ -113,9 +116,12 @@ class LogEnds(LeaderRequest):
 @dataclass
 class LogEnd:
     partition: int
+    start_offset: int
     high_watermark: int
     end_offset: int
     has_open_transaction: bool
+    may_have_gaps: bool
+    """Whether some offsets may have no record for consumers, because of transactions or compaction."""
 
 
 @dataclass
@@ -212,6 +218,89 @@ class Groups(LeaderRequest):
 
 
 @dataclass
+class Memberships(LeaderRequest):
+    """Requests the members of the groups that the node coordinates, as a list of `Membership`."""
+
+
+@dataclass
+class GroupMember:
+    client_id: str
+    partitions: list[tuple[str, int]]
+
+
+@dataclass
+class Membership:
+    group: str
+    is_queue: bool
+    is_stable: bool
+    """Whether the group has members, and all of them have received their final assignments."""
+    changed_s: float
+    """When the members or their assignments last changed. All times are those of the nodes' monotonic clock."""
+    topics: dict[str, int]
+    """The number of partitions in each subscribed topic; 0 if the topic does not exist."""
+    members: list[GroupMember]
+
+
+@dataclass
+class PastMembers:
+    """Requests the client ids of the members that a group has had on this node, with the time when each joined."""
+
+    group: str
+
+
+@dataclass
+class Fetches:
+    """Requests what clients have fetched from the node since a given time, as a list of `Fetched`."""
+
+    since_s: float
+
+
+@dataclass
+class Fetched:
+    reader: str
+    """A client id, or the id of a share group."""
+    is_queue: bool
+    topic: str
+    partition: int
+    lowest_offset: int
+
+
+@dataclass
+class Rebalance(LeaderRequest):
+    """Starts a rebalance. The response has the time, or is empty if none of `partitions` stores the group."""
+
+    group: str
+
+
+@dataclass
+class Expire(LeaderRequest):
+    """Removes a group's members, and sets its offsets in the same step. The response is that of `Rebalance`."""
+
+    group: str
+    offsets: list[tuple[str, int, int]]
+    """The offsets to set, as (topic, partition, offset) tuples."""
+
+
+@dataclass
+class CloseQueue:
+    """Makes a leader drop the sessions and the loaded state of a share group."""
+
+    group: str
+
+
+@dataclass
+class CreateClient:
+    """Does what `barnabas client` does. The response is the folder with the client's settings."""
+
+    name: str
+    all_topics: bool
+    monitor: bool
+    bootstrap_servers: str
+    reachable_servers: str
+    """The addresses at which the login must work before the response is sent."""
+
+
+@dataclass
 class ActiveController:
     """Requests the leader of the metadata quorum, as far as the node knows."""
 
@@ -225,6 +314,11 @@ class Fault:
 
     api: str
     """The name or the number of an API."""
+    times: int | None
+    client_id: str | None
+    topic: str | None
+    partition: int | None
+    group: str | None
     error: str = ""
     """The name or the number of the error code to return."""
     delay_s: float = 0.0
@@ -233,8 +327,11 @@ class Fault:
     """For a fault that closes the connection: whether the node first processes the request, so that only the response
     is lost.
     """
-    times: int | None = None
-    client_id: str | None = None
+    hits_file: str = field(default_factory=lambda: f"fault-{os.urandom(8).hex()}")
+    """The file in the node's folder that grows by one byte with each hit.
+
+    Unlike a count in memory, it can be read after the test has paused or killed the node.
+    """
 
 
 @dataclass
@@ -272,6 +369,13 @@ Request = (
     | Shares
     | ConfigureGroup
     | Groups
+    | Memberships
+    | PastMembers
+    | Fetches
+    | Rebalance
+    | Expire
+    | CloseQueue
+    | CreateClient
     | Refusals
     | ActiveController
     | Fault

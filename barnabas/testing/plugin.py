@@ -1,4 +1,4 @@
-"""The pytest fixtures `kafka` and `kafka_cluster`.
+"""The pytest fixtures `kafka`, `secure_kafka` and `kafka_cluster`.
 
 pytest loads this module in every run, so it imports almost nothing. The broker's modules, and the hook that adds
 details to failure reports, are loaded only when a test first uses one of these fixtures.
@@ -25,7 +25,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
-        "markers", "kafka_cluster(nodes=3, config={}): how many nodes kafka_cluster has, and their settings"
+        "markers",
+        "kafka_cluster(nodes=3, config={}, secure=False): how many nodes kafka_cluster has, and their settings",
     )
 
 
@@ -75,16 +76,42 @@ def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Iterator[Brok
     """An empty Kafka broker: it has no topics, groups or transactions. Its address is `kafka.bootstrap_servers`.
 
     The fixture's methods write and read records (`produce`, `records`, `wait_for_records`), report the progress of
-    groups (`committed`, `lag`, `wait_until_consumed`), and inject faults (`fail`, `delay`, `disconnect`). One broker
-    process serves all tests of a session or of a pytest-xdist worker.
+    groups (`wait_until_reading`, `wait_until_consumed`, `committed`, `lag`), disturb them (`redeliver`, `rebalance`,
+    `expire`), and inject faults (`fail`, `delay`, `disconnect`). One broker process serves all tests of a session or of
+    a pytest-xdist worker.
     """
     if (timeout := request.session.stash.get(_START_TIMEOUT, None)) is not None:
         del request.session.stash[_START_TIMEOUT]
         raise timeout
-    kafka_broker.reset()
-    _show_with_failures(request, "kafka", kafka_broker)
-    yield kafka_broker
-    kafka_broker._end_test()
+    yield from _use_in_test(kafka_broker, request)
+
+
+@pytest.fixture(scope="session")
+def secure_kafka_broker(kafka_config: Mapping[str, str], kafka_apply: Path | None) -> Iterator[Broker]:
+    """The session-scoped broker behind `secure_kafka`."""
+    from . import Broker
+
+    broker = Broker(kafka_config, apply=kafka_apply, secure=True)
+    yield broker.start()
+    broker.stop()
+
+
+@pytest.fixture
+def secure_kafka(secure_kafka_broker: Broker, request: pytest.FixtureRequest) -> Iterator[Broker]:
+    """Like `kafka`, but with TLS, passwords and ACLs as in production. `secure_kafka.client("shop")` does what
+    `barnabas client shop` does, and returns the settings for the application.
+    """
+    yield from _use_in_test(secure_kafka_broker, request)
+
+
+def _use_in_test(broker: Broker, request: pytest.FixtureRequest) -> Iterator[Broker]:
+    broker.reset()
+    _show_with_failures(request, str(request.fixturename), broker)
+    yield broker
+    try:
+        broker._warn_of_unused_faults()
+    finally:  # `-W error` turns the warning into an exception.
+        broker._end_test()
 
 
 @pytest.fixture
@@ -104,6 +131,7 @@ def kafka_cluster(
     with Cluster(wanted.pop("nodes", 3), {**kafka_config, **wanted.pop("config", {})}, **wanted) as cluster:
         _show_with_failures(request, "kafka_cluster", cluster)
         yield cluster
+        cluster._warn_of_unused_faults()
 
 
 def _show_with_failures(request: pytest.FixtureRequest, name: str, broker: Broker | Cluster) -> None:

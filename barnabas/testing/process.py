@@ -51,6 +51,8 @@ class NodeProcess:
         self.id = node_id
         self.directory = directory
         self.is_paused = False
+        self.has_stopped = False
+        """Whether the node was killed or stopped with its present data, and so has forgotten what clients have read."""
         self._process: subprocess.Popen[bytes] | None = None
         self._channel: socket.socket | None = None
         self._owner = os.getpid()
@@ -185,6 +187,7 @@ class NodeProcess:
 
     def kill(self) -> None:
         """Kills the process, and keeps its data."""
+        self.has_stopped = True
         if self._channel is not None and self.is_running:
             os.kill(self.pid, signal.SIGKILL)
             channel.wait_for_end(self._channel, clock.monotonic() + self._stop_timeout_s)
@@ -192,11 +195,13 @@ class NodeProcess:
 
     def stop(self) -> None:
         """Stops the node gracefully, and keeps its data."""
+        self.has_stopped = True
         self.ask(Stop())
         self._end()
 
     def remove(self) -> None:
         """Stops the process and removes its data."""
+        self.has_stopped = False
         self._end()
         if self._log is not None:
             self._log.close()

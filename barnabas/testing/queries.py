@@ -16,8 +16,26 @@ from typing import Any, Final, TypeVar
 from . import clock
 from .errors import BrokerError
 from .members import Member
-from .messages import Committed, Committing, Groups, Leaders, LogEnd, LogEnds, Read, Record, Request, Share, Shares
+from .messages import (
+    Committed,
+    Committing,
+    Expire,
+    Groups,
+    Leaders,
+    LogEnd,
+    LogEnds,
+    Membership,
+    Memberships,
+    Read,
+    Rebalance,
+    Record,
+    Request,
+    Share,
+    Shares,
+    Topics,
+)
 from .timeouts import scale_timeout
+from .waiting import PAUSE_S
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
@@ -25,7 +43,6 @@ T = TypeVar("T")
 
 LEADER_TIMEOUT_S: Final = 15.0
 REPLICATION_WAIT_S: Final = 1.0
-PAUSE_S: Final = 0.005
 # This package cannot import them from `protocol`.
 GROUP_METADATA_TOPIC: Final = "__consumer_offsets"
 TRANSACTION_STATE_TOPIC: Final = "__transaction_state"
@@ -83,8 +100,24 @@ class Queries:
     def groups(self) -> list[str]:
         return sorted(set(self._ask_leaders(GROUP_METADATA_TOPIC, Groups, list[str])))
 
+    def topics(self) -> list[str]:
+        topics: list[str] = self._reachable()[0].process.ask(Topics(), list[str])
+        return topics
+
+    def memberships(self) -> dict[str, Membership]:
+        return {each.group: each for each in self._ask_leaders(GROUP_METADATA_TOPIC, Memberships, list[Membership])}
+
+    def rebalance(self, group: str) -> None:
+        self._ask_leaders(GROUP_METADATA_TOPIC, partial(Rebalance, group=group), list[float])
+
+    def expire(self, group: str, offsets: Mapping[tuple[str, int], int]) -> float:
+        """Removes a group's members, and sets the given offsets. Returns the time of the change."""
+        request = partial(Expire, group=group, offsets=[(*partition, offset) for partition, offset in offsets.items()])
+        [expired_s] = self._ask_leaders(GROUP_METADATA_TOPIC, request, list[float])
+        return expired_s
+
     def is_replicated(self, topic: str) -> bool:
-        return all(end.high_watermark == end.end_offset for end in self._ends(topic))
+        return all(end.high_watermark == end.end_offset for end in self.ends(topic))
 
     def await_replication(self, topic: str) -> None:
         """Waits briefly until the topic's current records are replicated.
@@ -94,14 +127,14 @@ class Queries:
         If the wait ends before the records are replicated, the method just returns. The test may have stopped the
         replication on purpose.
         """
-        ends = self._ends(topic)
+        ends = self.ends(topic)
         written = {end.partition: end.end_offset for end in ends}
         deadline_s = clock.monotonic() + scale_timeout(REPLICATION_WAIT_S)
         while any(end.high_watermark < written.get(end.partition, 0) for end in ends):
             if clock.monotonic() >= deadline_s:
                 return
             time.sleep(PAUSE_S)
-            ends = self._ends(topic)
+            ends = self.ends(topic)
 
     def _await_markers(self, topic: str) -> None:
         """Waits until committed transactions have their markers in the topic.
@@ -117,10 +150,10 @@ class Queries:
             waiting.intersection_update(committing())
             return None if waiting else True
 
-        if any(end.has_open_transaction for end in self._ends(topic)) and (waiting := committing()):
+        if any(end.has_open_transaction for end in self.ends(topic)) and (waiting := committing()):
             retry(check, f"a commit has not reached topic {topic} (transactional id {', '.join(sorted(waiting))})")
 
-    def _ends(self, topic: str) -> list[LogEnd]:
+    def ends(self, topic: str) -> list[LogEnd]:
         return self._ask_leaders(topic, LogEnds, list[LogEnd])
 
     def _ask_leaders(

@@ -112,7 +112,7 @@ def _add_client(commands: Commands) -> None:
         "The user can use the topics, groups and transactional ids that begin with NAME and a dot. Run it again to "
         "update the addresses in the settings.",
     )
-    parser.add_argument("name", metavar="NAME", type=_parse_client_name, help="letters, digits and hyphens")
+    parser.add_argument("name", metavar="NAME", type=parse_client_name, help="letters, digits and hyphens")
     parser.add_argument("-o", "--output", metavar="FOLDER", help="the folder for the settings (default: NAME)")
     parser.add_argument(
         "--register-schemas", action="store_true", help="let it register and delete the schemas of all subjects"
@@ -129,7 +129,7 @@ def _add_client(commands: Commands) -> None:
     parser.add_argument(
         "--like",
         metavar="USER",
-        type=_parse_client_name,
+        type=parse_client_name,
         help="give it the ACLs and the prefix of this user, to change a password without downtime",
     )
     parser.add_argument(
@@ -264,7 +264,7 @@ def _parse_node_id(text: str) -> int:
     return int(text)
 
 
-def _parse_client_name(text: str) -> str:
+def parse_client_name(text: str) -> str:
     if not CLIENT_NAME.fullmatch(text):
         raise argparse.ArgumentTypeError(f"{text!r} must have only letters, digits and hyphens, and at most 64 of them")
     if text == "ANONYMOUS" or text.startswith("barnabas-"):

@@ -40,6 +40,15 @@ ADMIN_USER: Final = revocation.ADMIN_USER
 REGISTRY_USER: Final = revocation.REGISTRY_USER
 _SCRAM_MODULE: Final = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 _DAY_MS: Final = 86_400_000
+CLIENT_SECURITY: Final = {
+    "sasl.enabled.mechanisms": SCRAM_SHA_512.name,
+    "listener.name.clients.scram-sha-512.sasl.jaas.config": f"{_SCRAM_MODULE};",
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    revocation.REVOCATION_KEY: "true",
+    # An application's topics begin with its own name, and ACLs keep its dead letters out of other topics.
+    dead_letters.PREFIX: "",
+}
+"""The settings that decide how applications log in, and what they may do. Secure test brokers have them too."""
 
 
 class Ports(NamedTuple):
@@ -181,13 +190,8 @@ def build_server_settings(installation: Installation, node: NodeSpec, key: Clust
         "initial.broker.registration.timeout.ms": str(_DAY_MS),
         **build_stores(installation.ca, installation.node_store),
         **{f"listener.name.{each.lower()}.ssl.client.auth": "required" for each in ports if each != CLIENTS},
-        "sasl.enabled.mechanisms": SCRAM_SHA_512.name,
-        "listener.name.clients.scram-sha-512.sasl.jaas.config": f"{_SCRAM_MODULE};",
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        **CLIENT_SECURITY,
         "super.users": f"User:CN={NODE_NAME};User:CN={ADMIN_USER};User:{ADMIN_USER}",
-        revocation.REVOCATION_KEY: "true",
-        # An application's topics begin with its own name, and ACLs keep its dead letters out of other topics.
-        dead_letters.PREFIX: "",
         "gateway.host": node.bind_address,
         "gateway.registry.port": str(node.ports.registry),
         "gateway.registry.config": str(installation.registry_settings),

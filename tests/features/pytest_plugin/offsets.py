@@ -3,8 +3,8 @@
 from confluent_kafka import Consumer, TopicPartition
 
 
-def commit(bootstrap, offset):
-    """Commits an offset of partition 0 of `orders`, for the group `billing`."""
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "billing"})
+def commit(bootstrap, offset, group="billing"):
+    """Commits an offset of partition 0 of `orders`."""
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group})
     consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
     consumer.close()

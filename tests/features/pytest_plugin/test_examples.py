@@ -35,6 +35,7 @@ def run_pytest(directory: Path) -> str:
     ("name", "module", "count"),
     [
         pytest.param("aiokafka_service", "aiokafka", 2),
+        pytest.param("charged_twice", "confluent_kafka", 1),
         pytest.param("confluent_kafka_service", "confluent_kafka", 2),
         pytest.param("faststream_app", "faststream", 2),
         pytest.param("queue_worker", "confluent_kafka", 3),
@@ -44,7 +45,7 @@ def run_pytest(directory: Path) -> str:
 def test_the_tests_of_an_example_pass(name: str, module: str, count: int) -> None:
     needs(importlib.util.find_spec(module) is not None, module)
     said = run_pytest(EXAMPLES / name)
-    assert re.search(rf"^=+ {count} passed in ", said, re.MULTILINE), said
+    assert re.search(rf"^=+ {count} passed(, 1 xfailed)? in ", said, re.MULTILINE), said
 
 
 def test_every_example_is_run() -> None:
@@ -70,6 +71,36 @@ def test_a_failure_report_shows_the_brokers_contents(tmp_path: Path) -> None:
     said = run_pytest(tmp_path)
     assert "1 failed, 1 passed" in said
     assert re.search(r"^-+ kafka -+\ntopic orders: 1 record\(s\)$", said, re.MULTILINE), said
+
+
+UNUSED_FAULTS = """\
+import pytest
+from confluent_kafka import Producer
+
+def test_faults(kafka):
+    kafka.fail("Produce", "INVALID_RECORD", topic="ordrs")
+    kafka.fail("Produce", "INVALID_RECORD", topic="orders")
+    kafka.fail("Produce", "INVALID_RECORD", times=0)
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers})
+    producer.produce("orders", b"one")
+    producer.flush()
+    kafka.kill()
+    kafka.start()
+
+@pytest.mark.kafka_cluster(nodes=1)
+def test_cluster(kafka_cluster):
+    kafka_cluster.delay("Heartbeat", 1, group="billing")
+"""
+
+
+def test_a_fault_that_never_happened_gives_a_warning_with_its_line(tmp_path):
+    (tmp_path / "test_unused.py").write_text(UNUSED_FAULTS)
+    said = run_pytest(tmp_path)
+    assert "2 passed, 2 warnings" in said, said
+    assert re.findall(r"test_unused.py:(\d+): UnusedFaultWarning: (.*)", said) == [
+        ("5", "the fault in Produce (topic='ordrs') never happened: there is no topic ordrs (did you mean orders?)"),
+        ("16", "the fault in Heartbeat (group='billing') never happened: there is no group billing"),
+    ]
 
 
 WITH_GEVENT = """\

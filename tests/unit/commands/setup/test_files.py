@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from commands.connecting.connection import read_properties
-from commands.setup.arguments import _parse_client_name, parse_host
+from commands.setup.arguments import parse_client_name, parse_host
 from commands.setup.cluster_key import create_key, read_key
 from commands.setup.environment_file import read_variables, set_variables
 from commands.setup.file_changes import plan_settings
@@ -114,7 +114,7 @@ def test_unit_waits_for_the_data_disk(tmp_path):
 )
 def test_invalid_client_names(name):
     with pytest.raises(argparse.ArgumentTypeError):
-        _parse_client_name(name)
+        parse_client_name(name)
 
 
 @pytest.mark.parametrize("host", ["", "0.0.0.0", "host:9092", "http://host", "a b", "my_host", "10.0.1", "2"])
