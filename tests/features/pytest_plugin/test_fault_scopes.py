@@ -17,7 +17,10 @@ from protocol import apis
 from protocol.apis import APIS, request_class, response_class
 from protocol.compiler import resolve
 from protocol.errors import ErrorCode
+from protocol.messages.delete_topics import DeleteTopicsRequest
+from protocol.messages.find_coordinator import FindCoordinatorRequest
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.messages.offset_fetch import OffsetFetchRequest
 from protocol.schema import Message
 from tests.features.pytest_plugin.offsets import commit
 from tests.support import wire
@@ -89,6 +92,33 @@ def test_a_queue_takes_a_fault_for_its_group(shop):
         other, own = (shop.disconnect("ShareFetch", group=group) for group in ("others", "workers"))
         own.wait(meanwhile=consumer.poll, timeout=DEADLINE_S)
         assert (other.hits, own.hits) == (0, 1)
+
+
+def test_a_queue_refuses_the_acknowledgements_of_one_partition(shop):
+    with closing(Queue(shop.bootstrap_servers, "workers", ["orders"])) as consumer:
+        shop.wait_until_reading("workers", meanwhile=consumer.poll, timeout=DEADLINE_S)
+        shop.fail("ShareAcknowledge", "INVALID_RECORD_STATE", topic="orders", partition=1)
+        for partition in (0, 1):
+            shop.produce("orders", "x", partition=partition)
+            wait_until(consumer.read)
+            consumer.commit()
+            assert consumer.refused_commits == shop.lag("workers")["orders", partition] == partition
+
+
+@pytest.mark.parametrize(
+    ("message", "version", "scope"),
+    [
+        (OffsetFetchRequest(group_id="billing"), 5, {"group": "billing"}),
+        (FindCoordinatorRequest(key="billing"), 2, {"group": "billing"}),
+        (DeleteTopicsRequest(topic_names=["orders"]), 4, {"topic": "orders"}),
+    ],
+)
+def test_old_versions_have_other_layouts(shop, message, version, scope):
+    key = wire.api_key(message)
+    other, own = (shop.fail(key, "POLICY_VIOLATION", **each) for each in (dict.fromkeys(scope, "other"), scope))
+    response = wire.ask(shop.bootstrap_servers, message, version, response_class(key))
+    [result] = getattr(response, "responses", [response])
+    assert (result.error_code, other.hits, own.hits) == (ErrorCode.POLICY_VIOLATION, 0, 1)
 
 
 NAMES = {"group": ["billing", "audit"], "topic": ["orders", "mail"], "partition": [1, 0]}

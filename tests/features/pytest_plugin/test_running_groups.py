@@ -76,6 +76,14 @@ def test_each_call_with_a_consumer_that_the_test_polls(shop, kind):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("kind", [Confluent, ConsumerProtocol])
+def test_each_call_with_a_static_member(shop, kind, monkeypatch):
+    monkeypatch.setattr(kind, "settings", {**kind.settings, "group.instance.id": "first"})
+    with closing(start(kind, shop)) as consumer:
+        go_through_all_calls(shop, kind, [consumer], meanwhile=consumer.poll)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("kind", KINDS)
 def test_each_call_with_three_members(shop, kind):
     with ExitStack() as stack:
