@@ -65,7 +65,8 @@ def test_the_records_are_those_of_apache_kafka(tmp_path: Path, release: str) -> 
     kafka.fix_voters()
     kafka.format("--release-version", release)
     ours = BarnabasNode(tmp_path / "ours")
-    ours.properties = {"metrics.port": "-1"}
+    # A cluster that normalizes keys stores one more setting.
+    ours.properties = {"metrics.port": "-1", "gateway.rest.normalize.keys": "false"}
     properties_file = kafka.write_properties()
     text = properties_file.read_text().replace(str(kafka.data), str(ours.data))
     ours_file = tmp_path / "ours.properties"
