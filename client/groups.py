@@ -6,11 +6,14 @@ streams groups, and `any_group.py` finds a group of unknown type. Counterpart: t
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import groupby
 from typing import Final, NamedTuple, TypeVar
 
 from client.client import Client, Node
-from client.errors import RefusedError, check
+from client.errors import ClientError, RefusedError, check
+from common.listing import some_of
 from protocol.errors import DecodeError, ErrorCode
 from protocol.exchange import api_key
 from protocol.ids import TopicPartition, by_topic
@@ -32,6 +35,10 @@ STREAMS: Final = "streams"
 DEAD: Final = "Dead"
 EMPTY: Final = "Empty"
 NOT_READY: Final = "NotReady"
+COMMIT_BYTES: Final = 512 << 10
+"""The size of the records of one commit. A coordinator writes them as one batch, which by default may have 1 MiB."""
+_OFFSET_RECORD_BYTES: Final = 80
+"""The size of a committed offset's record, without its group, topic and metadata."""
 _CLASSIC_MEMBER: Final = 0
 
 
@@ -369,33 +376,72 @@ def commit(
 
     `member` is (member id, generation). If it is omitted, the group must have no members. `epochs` has the leader epoch
     of the last consumed record in each partition. With these epochs, the next consumer can detect a log truncation.
+
+    Thousands of offsets need several commits. If one of those fails, the error says which offsets were set.
     """
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
-    topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
-    for (topic, partition), offset in offsets.items():
-        entry = topics.setdefault(topic, OffsetCommitRequest.OffsetCommitRequestTopic(name=topic))
-        entry.partitions.append(
-            OffsetCommitRequest.OffsetCommitRequestPartition(
-                partition_index=partition,
-                committed_offset=offset,
-                committed_leader_epoch=(epochs or {}).get(TopicPartition(topic, partition), -1),
-                committed_metadata=(metadata or {}).get(TopicPartition(topic, partition), ""),
+    notes, known_epochs = metadata or {}, epochs or {}
+    done: set[TopicPartition] = set()
+
+    def attempt(part: Sequence[TopicPartition]) -> None:
+        topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
+        for key in part:
+            entry = topics.setdefault(key.topic, OffsetCommitRequest.OffsetCommitRequestTopic(name=key.topic))
+            entry.partitions.append(
+                OffsetCommitRequest.OffsetCommitRequestPartition(
+                    partition_index=key.partition,
+                    committed_offset=offsets[key],
+                    committed_leader_epoch=known_epochs.get(key, -1),
+                    committed_metadata=notes.get(key, ""),
+                )
             )
+        request = OffsetCommitRequest(
+            group_id=group, member_id=member[0], generation_id_or_member_epoch=member[1], topics=list(topics.values())
         )
-    request = OffsetCommitRequest(
-        group_id=group, member_id=member[0], generation_id_or_member_epoch=member[1], topics=list(topics.values())
-    )
-
-    def attempt() -> None:
         coordinator = client.coordinator(group, is_new=True)
-        response = client.ask_at(coordinator.address, request, OffsetCommitResponse, newest=9)
-        for topic in response.topics:
-            for each in topic.partitions:
-                check(each.error_code, operation="read", topic=topic.name, group=group)
+        codes = {
+            TopicPartition(topic.name, each.partition_index): each.error_code
+            for topic in client.ask_at(coordinator.address, request, OffsetCommitResponse, newest=9).topics
+            for each in topic.partitions
+        }
+        done.update(key for key, code in codes.items() if not code)
+        for key, code in codes.items():
+            check(code, operation="read", topic=key.topic, group=group)
 
-    if offsets:
-        client.retry(attempt)
+    parts = list(_split_commit(group, offsets, notes))
+    try:
+        for part in parts:
+            client.retry(partial(attempt, part))
+    except ClientError as error:
+        if done and len(parts) > 1:  # The error keeps its class and code, by which callers choose what to do.
+            error.args = (
+                f"Only {len(done):,} of the {len(offsets):,} offsets of group {group} were set "
+                f"({_describe_ranges(sorted(offsets), done)}): {error}",
+            )
+        raise
+
+
+def _split_commit(
+    group: str, offsets: Mapping[TopicPartition, int], metadata: Mapping[TopicPartition, str]
+) -> Iterator[list[TopicPartition]]:
+    part: list[TopicPartition] = []
+    size, fixed_bytes = 0, _OFFSET_RECORD_BYTES + len(group.encode())
+    for key in sorted(map(TopicPartition._make, offsets)):
+        record_bytes = fixed_bytes + len(key.topic) + len((metadata.get(key) or "").encode())
+        if part and size + record_bytes > COMMIT_BYTES:
+            yield part
+            part, size = [], 0
+        part.append(key)
+        size += record_bytes
+    if part:
+        yield part
+
+
+def _describe_ranges(partitions: Sequence[TopicPartition], chosen: Collection[TopicPartition]) -> str:
+    """Names the `chosen` ones of the sorted `partitions`, as in `a-0 to b-17, c-3`."""
+    runs = (list(run) for is_chosen, run in groupby(partitions, chosen.__contains__) if is_chosen)
+    return some_of(f"{run[0]} to {run[-1]}" if len(run) > 1 else run[0] for run in runs)
 
 
 def delete_group(client: Client, group: str) -> None:
