@@ -177,9 +177,12 @@ class Connection:
         """
         self._renew_session(deadline.until_s)
         in_flight: deque[tuple[Exchange, InFlightRequest, int]] = deque()
+        in_flight_bytes = 0
 
         def receive_next() -> None:
-            exchange, sent, _ = in_flight.popleft()
+            nonlocal in_flight_bytes
+            exchange, sent, size = in_flight.popleft()
+            in_flight_bytes -= size
             exchange.outcome = self.receive(sent, deadline.until_s + self.throttled_s())
             deadline.on_progress()
 
@@ -190,12 +193,13 @@ class Connection:
                 each.outcome = error
                 continue
             # A node stops reading while its responses are unread, so a blocked write would never end.
-            while in_flight and sum(size for _, _, size in in_flight) + len(frame) > SMALL_BYTES:
+            while in_flight and in_flight_bytes + len(frame) > SMALL_BYTES:
                 receive_next()
             each.is_sent = True
             self._write(frame, deadline.until_s)
             deadline.on_progress()
             in_flight.append((each, sent, len(frame)))
+            in_flight_bytes += len(frame)
         while in_flight:
             receive_next()
 
