@@ -42,6 +42,9 @@ def add_apply(parser: argparse.ArgumentParser) -> None:
 def add_export(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--no-schemas", action="store_true", help="do not contact a schema registry")
     parser.add_argument(
+        "--no-topics", action="store_true", help="leave out the topics, their schemas and the cluster's settings"
+    )
+    parser.add_argument(
         "--allow-partial", action="store_true", help="exit with 0 even if parts of the cluster cannot be read"
     )
     add_cluster(parser)
@@ -104,7 +107,7 @@ def _run_export(options: argparse.Namespace) -> int:
         client, registry = stack.enter_context(client_of(options)), None
         client.retry(client.view)
         try:
-            if not options.no_schemas:
+            if not (options.no_schemas or options.no_topics):
                 with ExitStack() as probing:
                     probed = probing.enter_context(open_registry(options, is_dry_run=True))
                     probed.level()
@@ -113,7 +116,7 @@ def _run_export(options: argparse.Namespace) -> int:
         except ClientError as error:
             has_registry = named_url(options) is not None or stores_schemas(client)
             omissions.add(f"any schemas. {error}", is_unread=has_registry)
-        text = Exporter(client, registry, omissions).export()
+        text = Exporter(client, registry, omissions).export(with_topics=not options.no_topics)
     sys.stdout.write(text)
     warn(*omissions.lines())
     if omissions.is_partial and not options.allow_partial:

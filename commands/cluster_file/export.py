@@ -74,10 +74,13 @@ class Exporter:
         self._stored: dict[tuple[str, int | str], _StoredSchema] = {}
         self._references: list[tuple[str, int, dict[str, object]]] = []
 
-    def export(self) -> str:
-        """Returns the YAML text of a cluster file that describes the cluster. Raises ClientError if a request fails."""
+    def export(self, *, with_topics: bool = True) -> str:
+        """Returns the YAML text of a cluster file that describes the cluster. Raises ClientError if a request fails.
+
+        Without the topics, it also lacks the cluster's settings, which are mostly the defaults for topics.
+        """
         client = self._client
-        cluster = self._if_permitted("the settings of the cluster", self._cluster)
+        cluster = self._if_permitted("the settings of the cluster", self._cluster) if with_topics else None
         sections: dict[str, Callable[[], object]] = {
             "groups": lambda: dict(self._groups()),
             "users": lambda: dict(self._users()),
@@ -86,7 +89,7 @@ class Exporter:
         }
         content = {
             "cluster": cluster and {"config": cluster},
-            "topics": self._if_permitted("any topics", lambda: dict(self._topics())),
+            "topics": self._if_permitted("any topics", lambda: dict(self._topics())) if with_topics else None,
             **client.map_by_key(lambda name: self._if_permitted(f"any {name}", sections[name]), sections),
         }
         self._number_references()
