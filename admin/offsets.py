@@ -20,8 +20,8 @@ from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 
 CANNOT_TRIM_COMPACTED = (
-    "only a topic with delete in its cleanup.policy can be trimmed, unless it is tiered and its broker has no "
-    "store; in a compacted one, tombstones delete keys"
+    "only a topic with delete in its cleanup.policy can be trimmed, unless it is an unfinished copy, or is tiered "
+    "and its broker has no store; in a compacted one, tombstones delete keys"
 )
 HELP: Final = (
     "start, end, an offset, +N (after the start), -N (before the end), or @TIME: @2026-01-31, @2026-01-31T09:30, "

@@ -53,6 +53,8 @@ class ClusterView:
     remote_sizes: Mapping[TopicPartition, int] = field(default_factory=dict)
     """The bytes of each tiered partition in remote storage."""
     time_lags: Mapping[str, TimeLag] = field(default_factory=dict)
+    unfinished_copies: frozenset[str] = frozenset()
+    """The topics that reject writes until `barnabas migrate topics` has finished them."""
 
     @cached_property
     def topics(self) -> Mapping[str, Topic]:

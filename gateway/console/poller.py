@@ -10,6 +10,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -17,6 +18,7 @@ from admin.diagnosis.broker_clients import led_partitions
 from admin.diagnosis.rates import OffsetSample, rates
 from admin.diagnosis.sampler import ClusterSampler
 from admin.diagnosis.snapshot import Snapshot, Topic
+from client.broker_status import ask_status
 from client.client import Client
 from client.errors import ClientError, UnreachableError
 from client.log_dirs import leader_sizes
@@ -29,6 +31,7 @@ from gateway.console.cluster_view import ClusterView, sum_sizes
 from protocol.acls import Operation
 from protocol.constants import EARLIEST
 from protocol.extensions.group_lag import TimeLag
+from protocol.extensions.migration_call import COPIES_STATUS_KEY
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -46,6 +49,7 @@ If two of three nodes hang, a request to each node times out, because the third 
 """
 SECOND_POLL_S: Final = 2.0
 """How long a page that shows rates waits for the second poll."""
+_ALL_OPERATIONS: Final = -1
 FEW_PARTITIONS: Final = 500
 
 
@@ -146,7 +150,8 @@ class _Sampler:
         self._remote_sizes: dict[TopicPartition, int] = {}
         self._time_lags: dict[str, TimeLag] = {}
         self._topics: list[Topic] | None = None
-        self._may_read_sizes = True
+        self._operations = _ALL_OPERATIONS
+        self._copies: frozenset[str] = frozenset()
         self.points = points
 
     def take(self) -> ClusterView:
@@ -156,6 +161,8 @@ class _Sampler:
         if snapshot.topics is not self._topics or len(sample.ends) <= FEW_PARTITIONS:
             self._fetch_log_sizes(snapshot, sample)
             self._fetch_time_lags(snapshot, sample)
+        if snapshot.topics is not self._topics:
+            self._fetch_copies(snapshot, sample)
         self._topics = snapshot.topics
         found = rates(self._before, sample, snapshot.topics, INTERNAL_TOPICS)
         has_rates = self._before is not None
@@ -170,7 +177,16 @@ class _Sampler:
             topics=snapshot.topics,
         )
         return ClusterView(
-            kept, sample, found, self._starts, self._sizes, self.points, has_rates, self._remote_sizes, self._time_lags
+            kept,
+            sample,
+            found,
+            self._starts,
+            self._sizes,
+            self.points,
+            has_rates,
+            self._remote_sizes,
+            self._time_lags,
+            self._copies,
         )
 
     def _fetch_time_lags(self, snapshot: Snapshot, sample: OffsetSample) -> None:
@@ -178,6 +194,12 @@ class _Sampler:
         # The list shows those of a broker that fails as missing.
         found = self._client.map_successes(partial(ask_time_lags, self._client), asked)
         self._time_lags = {each.group: each.total for of_broker in found.values() for each in of_broker}
+
+    def _fetch_copies(self, snapshot: Snapshot, sample: OffsetSample) -> None:
+        broker = next((each.id for each in snapshot.brokers if each.id not in sample.lacks_ends), None)
+        if broker is not None and self._operations & 1 << Operation.DESCRIBE_CONFIGS:
+            with suppress(ClientError):  # The brokers reject the writes in any case.
+                self._copies = frozenset().union(*ask_status(self._client, broker, COPIES_STATUS_KEY, list[str]))
 
     def _fetch_log_sizes(self, snapshot: Snapshot, sample: OffsetSample) -> None:
         failed = sample.lacks_ends
@@ -196,24 +218,24 @@ class _Sampler:
             if each.leader not in failed
         }
         if not self._sizes and snapshot.topics is not self._topics:
-            self._may_read_sizes = _may_describe_cluster(self._client)
-        self._sizes = leader_sizes(self._client, leaders, asks_for_all=True) if self._may_read_sizes else {}
+            self._operations = _read_cluster_operations(self._client)
+        may_read_sizes = self._operations & 1 << Operation.DESCRIBE
+        self._sizes = leader_sizes(self._client, leaders, asks_for_all=True) if may_read_sizes else {}
         has_tiering = any(topic.name == REMOTE_LOG_METADATA_TOPIC for topic in snapshot.topics)
         tiered = tiered_partitions(self._client, leaders.values() if has_tiering else ())
         self._remote_sizes = {key: each.remote_bytes for key, each in tiered.items() if each.remote_bytes is not None}
 
 
-def _may_describe_cluster(client: Client) -> bool:
-    """Whether the user has the Describe permission on the cluster. Also True if that cannot be determined.
+def _read_cluster_operations(client: Client) -> int:
+    """Returns a bit for each operation that the user may do on the cluster, or all bits if that cannot be determined.
 
-    Reading log sizes needs this permission. If the result is False, the poller does not ask for log sizes, because the
-    broker would deny the request in every poll.
+    The poller leaves out the requests that the broker would deny in every poll.
     """
     try:
         response = client.ask(
             DescribeClusterRequest(include_cluster_authorized_operations=True), DescribeClusterResponse
         )
     except ClientError:
-        return True
+        return _ALL_OPERATIONS
     operations = response.cluster_authorized_operations
-    return operations < 0 or bool(operations & 1 << Operation.DESCRIBE)
+    return _ALL_OPERATIONS if operations < 0 else operations
