@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from client.client import ANYONE, CONTROLLER, Client
-from client.errors import DENIED, ClientError, check
+from client.errors import DENIED, ClientError, RefusedError, check
 from protocol.errors import ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 
@@ -22,6 +22,8 @@ STATIC: Final = 4
 """The DescribeConfigs `config_source` of a value from a broker's static configuration."""
 DEFAULT: Final = 5
 """The DescribeConfigs `config_source` of a default value."""
+RESOURCES_PER_REQUEST: Final = 200
+"""How many topics or groups one request should name. A controller refuses to write more than 10,000 records at once."""
 
 
 class Resource(NamedTuple):
@@ -111,26 +113,62 @@ def alter_configs(
     If `operation` is APPEND or SUBTRACT, the settings must be lists. The values in `changes` are then the items to add
     or remove.
     """
+    edits = [(name, operation, value) for name, value in changes.items()]
+    # A controller changes the settings of any broker, even one that is down.
+    owner = CONTROLLER if client.of_controllers else _owner(resource, CONTROLLER)
+    errors = _alter(client, {resource: [*edits, *((name, DELETE, None) for name in deletions)]}, owner, validate_only)
+    if errors:
+        raise next(iter(errors.values()))
+
+
+def alter_many_configs(
+    client: Client, changes: Mapping[Resource, Mapping[str, str | None]], *, validate_only: bool = False
+) -> dict[Resource, RefusedError]:
+    """Changes the settings of topics or groups in few requests. The value None resets a setting.
+
+    Returns the errors of the rejected resources.
+    """
+    edits = [
+        (resource, [(name, DELETE if value is None else SET, value) for name, value in settings.items()])
+        for resource, settings in changes.items()
+    ]
+    errors: dict[Resource, RefusedError] = {}
+    for start in range(0, len(edits), RESOURCES_PER_REQUEST):
+        errors |= _alter(client, dict(edits[start : start + RESOURCES_PER_REQUEST]), CONTROLLER, validate_only)
+    return errors
+
+
+def _alter(
+    client: Client, edits: Mapping[Resource, Sequence[tuple[str, int, str | None]]], owner: int, validate_only: bool
+) -> dict[Resource, RefusedError]:
     from protocol.messages.incremental_alter_configs import (
         IncrementalAlterConfigsRequest,
         IncrementalAlterConfigsResponse,
     )
 
     make = IncrementalAlterConfigsRequest.AlterableConfig
-    configs = [make(name=name, config_operation=operation, value=value) for name, value in changes.items()]
-    configs += [make(name=name, config_operation=DELETE, value=None) for name in deletions]
-    altered = IncrementalAlterConfigsRequest.AlterConfigsResource(
-        resource_type=resource.type, resource_name=resource.name, configs=configs
-    )
-    request = IncrementalAlterConfigsRequest(resources=[altered], validate_only=validate_only)
-    # A controller changes the settings of any broker, even one that is down.
-    owner = CONTROLLER if client.of_controllers else _owner(resource, CONTROLLER)
+    altered = [
+        IncrementalAlterConfigsRequest.AlterConfigsResource(
+            resource_type=resource.type,
+            resource_name=resource.name,
+            configs=[make(name=name, config_operation=operation, value=value) for name, operation, value in some],
+        )
+        for resource, some in edits.items()
+    ]
+    request = IncrementalAlterConfigsRequest(resources=altered, validate_only=validate_only)
 
-    def attempt() -> None:
+    def attempt() -> dict[Resource, RefusedError]:
+        errors = {}
         for result in client.ask(request, IncrementalAlterConfigsResponse, owner).responses:
-            check(result.error_code, result.error_message, "alter-configs", **_names(resource))
+            if result.error_code:
+                resource = Resource(result.resource_type, result.resource_name)
+                error = RefusedError(result.error_code, result.error_message, "alter-configs", **_names(resource))
+                if error.is_retriable:
+                    raise error
+                errors[resource] = error
+        return errors
 
-    client.retry(attempt)
+    return client.retry(attempt)
 
 
 def config_resources(client: Client, resource_type: int | None = None) -> list[str]:

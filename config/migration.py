@@ -1,7 +1,7 @@
 """The topic setting that marks an unfinished copy of another cluster's topic.
 
 While a topic has the setting, only `barnabas migrate topics` can append to it, and neither retention nor compaction
-removes anything. Nodes do not interpret the value, in which the command describes the source.
+removes any record. Nodes do not interpret the value, in which the command describes the source.
 """
 
 from __future__ import annotations

@@ -107,6 +107,12 @@ class SaslLogin:
             from credentials.gssapi_client import gssapi_clients  # An optional dependency.
 
             return gssapi_clients(sasl)
+        if mechanism == "AWS_MSK_IAM":
+            raise CredentialsError(
+                "the SASL mechanism AWS_MSK_IAM is not supported. Write a token into a file with AWS's signer library, "
+                "and set sasl.mechanism=OAUTHBEARER and sasl.oauthbearer.token.endpoint.url=file:///PATH. The manual's "
+                'page "Moving from a managed cluster" has all settings'
+            )
         raise CredentialsError(f"there is no SASL mechanism {mechanism}; known are {', '.join(MODULE_OF_MECHANISM)}")
 
 

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 
 REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
+MIGRATIONS_TOPIC: Final = "__barnabas_migrations"
 REPLAYS_TOPIC: Final = "_barnabas_replays"
 REGISTRY_GROUP_ID: Final = "schema-registry"
 SCHEMAS_TOPIC: Final = "_schemas"
@@ -63,6 +64,11 @@ INTERNAL_TOPICS: Final = {
     ),
     SCHEMAS_TOPIC: InternalTopic(
         "schema registries", "kafkastore.topic.replication.factor", "No record with a schema could be decoded."
+    ),
+    MIGRATIONS_TOPIC: InternalTopic(
+        "migrations",
+        "offsets.topic.replication.factor",
+        "`barnabas migrate topics` would forget which topics are finished, and could copy old records into them again.",
     ),
 }
 

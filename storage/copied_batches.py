@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import (
+    CONTROL_FLAG,
     CURRENT_MAGIC,
     HEADER_BYTES,
     LOG_OVERHEAD_BYTES,
@@ -61,8 +62,9 @@ def split_copied(batches: bytes, end_offset: int, leader_epoch: int, segment_byt
             raise _invalid(end_offset, "has a producer id")
         if attributes & MARKER_ATTRIBUTES:
             marker = decode_usual_marker(bytes(data[position + HEADER_BYTES : following]))
-            if attributes != MARKER_ATTRIBUTES or marker is None or not marker.is_commit:
-                raise _invalid(end_offset, "is transactional, but is not a commit marker")
+            # The placeholders of 0.9.0's command are also transactional.
+            if attributes not in (CONTROL_FLAG, MARKER_ATTRIBUTES) or marker is None or not marker.is_commit:
+                raise _invalid(end_offset, "is a transactional or control batch, but not a commit marker")
         if position > run_position and (
             following - run_position > run_bytes or base_offset + delta - run_offset > RELATIVE_OFFSET_MAX
         ):

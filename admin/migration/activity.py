@@ -39,14 +39,9 @@ class Activity(NamedTuple):
     groups: Mapping[str, GroupState]
 
 
-def find_blocked(now: Activity) -> list[TopicPartition]:
-    """Returns the partitions with an open transaction."""
-    return [partition for partition, each in sorted(now.bounds.items()) if each.stable_end < each.end]
-
-
 def find_users(now: Activity) -> Iterator[str]:
     """Describes the open transactions and running consumers."""
-    if blocked := find_blocked(now):
+    if blocked := [partition for partition, each in sorted(now.bounds.items()) if each.stable_end < each.end]:
         yield f"a transaction is open in {some_of(blocked)}"
     for name, group in sorted(now.groups.items()):
         if group.members:
@@ -89,13 +84,15 @@ def find_unread_losses(
     Without a group, a partition counts only if it would lose everything. Nearly every log has some expired records,
     which wait for the rest of their segment.
     """
+    commits: dict[TopicPartition, dict[str, int]] = {}
+    for name, group in groups.items():
+        for partition, position in group.positions.items():
+            commits.setdefault(partition, {})[name] = position.offset
     readers: dict[str, set[str]] = {}
     emptied: dict[str, list[TopicPartition]] = {}
     for partition, kept_start in sorted(kept_starts.items()):
         start, _, end = bounds[partition]
-        offsets = {
-            name: each.positions[partition].offset for name, each in groups.items() if partition in each.positions
-        }
+        offsets = commits.get(partition, {})
         if behind := [name for name, offset in offsets.items() if max(offset, start) < kept_start]:
             readers.setdefault(partition.topic, set()).update(behind)
         elif not offsets and start < end <= kept_start:

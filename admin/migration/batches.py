@@ -5,7 +5,7 @@ from each header: the destination assigns the same ids again, and would drop new
 
 Offsets without a committed record need a placeholder, because a gap looks like damage unless the log is compacted:
 
-- A transaction marker and an aborted record each become a commit marker without a producer. Every client skips those.
+- A transaction marker and an aborted record each become a control batch (`build_placeholder`), which clients skip.
 - A gap stays a gap in a compacted topic. Elsewhere, an empty batch covers it.
 - The result always ends with a record or a marker, because some clients cannot read a log that ends otherwise.
 """
@@ -20,6 +20,7 @@ from protocol.errors import DecodeError
 from protocol.records.batch import (
     CONTROL_FLAG,
     CURRENT_MAGIC,
+    DELETE_HORIZON_FLAG,
     HEADER_BYTES,
     MARKER_ATTRIBUTES,
     NO_PARTITION_LEADER_EPOCH,
@@ -29,7 +30,7 @@ from protocol.records.batch import (
     RecordBatch,
     iter_batches,
 )
-from protocol.records.builder import COVERED, build_batch, build_empty_batch, build_marker_without_producer, seal
+from protocol.records.builder import COVERED, build_batch, build_empty_batch, build_placeholder, seal
 from protocol.records.fetched import Fetched, is_abort
 from protocol.records.record import NO_SEQUENCE, NO_TIMESTAMP
 from protocol.wire import Buffer
@@ -72,7 +73,7 @@ def rewrite(fetched: Fetched, *, is_compacted: bool, max_bytes: int) -> Chunk:
             for offset in _list_offsets(batch, end_offset):
                 if offset > end_offset and not is_compacted:
                     parts += _cover(end_offset, offset)
-                parts.append(build_marker_without_producer(offset, timestamp=batch.max_timestamp))
+                parts.append(build_placeholder(offset, timestamp=batch.max_timestamp))
                 end_offset, size = offset + 1, size + len(parts[-1])
                 if size >= max_bytes:
                     break
@@ -81,7 +82,7 @@ def rewrite(fetched: Fetched, *, is_compacted: bool, max_bytes: int) -> Chunk:
     else:
         if last is not None and last.next_offset > end_offset:  # Compaction has removed the last records.
             parts += () if is_compacted else _cover(end_offset, last.last_offset)
-            parts.append(build_marker_without_producer(last.last_offset, timestamp=last.max_timestamp))
+            parts.append(build_placeholder(last.last_offset, timestamp=last.max_timestamp))
             end_offset = last.next_offset
     return Chunk(b"".join(parts), end_offset, records_count, epoch)
 
@@ -91,7 +92,7 @@ def skip_to(end_offset: int, start_offset: int) -> Chunk:
 
     The copy's own start can then move there.
     """
-    marker = build_marker_without_producer(start_offset - 1)
+    marker = build_placeholder(start_offset - 1)
     return Chunk(b"".join([*_cover(end_offset, start_offset - 1), marker]), start_offset)
 
 
@@ -124,11 +125,13 @@ def _normalize(batch: RecordBatch, start_offset: int) -> RecordBatch | None:
     """Returns the batch's records from `start_offset` on, in a well-formed batch. Returns None if there are none.
 
     A batch is encoded again if it has an old format, begins with deleted records, or lacks its largest timestamp, as in
-    older versions of Redpanda.
+    older versions of Redpanda. So is one with a delete horizon: the source's deadline for its tombstones passes while
+    the copy still has the values that they delete.
     """
     if not batch.records_count:
         return None
-    if batch.magic == CURRENT_MAGIC and batch.base_offset >= start_offset and batch.max_timestamp != NO_TIMESTAMP:
+    is_well_formed = batch.magic == CURRENT_MAGIC and batch.max_timestamp != NO_TIMESTAMP
+    if is_well_formed and batch.base_offset >= start_offset and not batch.attributes & DELETE_HORIZON_FLAG:
         return batch
     records = [each for each in batch.records() if each.offset >= start_offset]
     if not records:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final, NamedTuple
+from typing import Final
 
 from admin.migration.activity import Bounds
-from admin.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
-from admin.migration.comparison import Comparison, Difference, Side, read_records
+from admin.migration.cluster import ProgressTimeout
+from admin.migration.comparison import Comparison, Difference, Side
+from admin.migration.fetcher import ROUND_BYTES, Fetcher, reporting_damage
 from protocol.constants import LATEST, READ_COMMITTED
 from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, next_offset
@@ -26,32 +27,8 @@ def compare_tail(partition: TopicPartition, source: Bounds, copy: Bounds, compac
     return Comparison(partition, max(source.start, copy.start, end - TAIL_OFFSETS), end, compacted, follows_keys=False)
 
 
-class LastRecord(NamedTuple):
-    offset: int
-    timestamp: int
-
-
-def find_last_records(cluster: Cluster, ranges: Mapping[TopicPartition, range]) -> dict[TopicPartition, LastRecord]:
-    """Returns the last committed record in each range of offsets that has one."""
-    found: dict[TopicPartition, LastRecord] = {}
-    width = TAIL_OFFSETS
-    while ranges := {key: each for key, each in ranges.items() if each and key not in found}:
-        positions = {key: each[-width:].start for key, each in ranges.items()}
-        while positions := {key: at for key, at in positions.items() if at < ranges[key].stop}:
-            for fetched in cluster.fetch(positions, TAIL_BYTES):
-                key, end = fetched.partition, ranges[fetched.partition].stop
-                positions[key] = end
-                if not fetched.error_code:  # Otherwise retention has just deleted these offsets.
-                    with reporting_damage(key):
-                        for record in read_records(fetched, fetched.start, end):
-                            found[key] = LastRecord(record.offset, record.timestamp)
-                        positions[key] = next_offset(fetched)
-        ranges, width = {key: each[:-width] for key, each in ranges.items()}, width * TAIL_OFFSETS
-    return found
-
-
 class Checker:
-    def __init__(self, source: Cluster, destination: Cluster) -> None:
+    def __init__(self, source: Fetcher, destination: Fetcher) -> None:
         self._clusters = {Side.SOURCE: source, Side.COPY: destination}
 
     def run(

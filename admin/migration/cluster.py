@@ -1,40 +1,47 @@
-"""Reads the topics, offsets and records of either cluster, with requests that Kafka 1.0 already had."""
+"""Reads the topics, settings and offsets of either cluster, with requests that Kafka 1.0 already had."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import partial
 from typing import Final
 
 from admin.migration.activity import Bounds
 from admin.migration.settings import TopicConfig
 from client.client import Client
-from client.configs import TOPIC, Resource, describe_configs
-from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
+from client.configs import RESOURCES_PER_REQUEST, TOPIC, Resource, describe_configs
+from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.offsets import leaders, list_offsets
 from client.reader import LAST_VERSION_WITH_TOPIC_NAMES
+from client.topics import Topic, all_topics
 from common.backoff import Backoff
 from common.listing import some_of
 from config.dynamic import ConfigSource
 from protocol.constants import EARLIEST, LATEST, READ_COMMITTED
-from protocol.errors import DecodeError, ErrorCode
-from protocol.ids import TopicPartition
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
-from protocol.records.batch import iter_batches
-from protocol.records.fetched import Fetched
 
-ROUND_BYTES: Final = 8 << 20
-"""How much is fetched at once, from all brokers together. That keeps a link of 100 Mbit/s busy for 13 round trips of
-50 ms."""
-PARTITION_BYTES_MIN: Final = 1 << 20
-FETCH_WAIT_MS: Final = 500
-TOPICS_PER_REQUEST: Final = 200
+CHANGE_CHECK_S: Final = 2.0
+"""After how long a wait a run checks whether it waits for a topic that is gone."""
+_OWN_SOURCES: Final = (ConfigSource.DYNAMIC_TOPIC, ConfigSource.GROUP)
+
+
+class TopicChangedError(ClientError):
+    """A topic is no longer what the run's plan assumes, for example because another run has finished it."""
 
 
 class SourceError(ClientError):
     """A failure at the source, to which the usual advice about this cluster does not apply."""
+
+
+def reword_for_source(text: str) -> str:
+    return text.replace("--command-config", "--from-config")
+
+
+def build_source_error(address: str, error: ClientError) -> SourceError:
+    return SourceError(f"Cannot read the source {address}: {reword_for_source(str(error))}")
 
 
 class ProgressTimeout:
@@ -48,8 +55,16 @@ class ProgressTimeout:
     def reset(self) -> None:
         self._since_s, self._backoff, self._has_warned = time.monotonic(), Backoff(0.05, 1.0), False
 
+    def extend(self) -> None:
+        """Begins the wait again, but keeps the length of the pauses."""
+        self._since_s = time.monotonic()
+
+    @property
+    def waited_s(self) -> float:
+        return time.monotonic() - self._since_s
+
     def wait(self, problem: str) -> None:
-        waited_s = time.monotonic() - self._since_s
+        waited_s = self.waited_s
         if waited_s >= self._limit_s:
             raise ClientError(f"No progress for {self._limit_s:g} s: {problem}")
         if waited_s >= self._limit_s / 10 and not self._has_warned:
@@ -64,34 +79,42 @@ class Cluster:
         self.client = client
         self._source_address = source_address
         self._leaders: dict[TopicPartition, int | None] = {}
-        self._last_served: dict[TopicPartition, int] = {}
-        self._rounds = 0
+        self.topic_ids: dict[str, Uuid] = {}
+        """The topics that the run's plan is about."""
 
     @contextmanager
     def naming_errors(self) -> Iterator[None]:
         try:
             yield
         except ClientError as error:
-            if self._source_address is None or isinstance(error, SourceError):
+            if self._source_address is None or isinstance(error, SourceError | TopicChangedError):
                 raise
-            text = str(error).replace("--command-config", "--from-config")
-            raise SourceError(f"Cannot read the source {self._source_address}: {text}") from error
+            raise build_source_error(self._source_address, error) from error
+
+    def list_topics(self) -> dict[str, Topic]:
+        with self.naming_errors():
+            return {each.name: each for each in all_topics(self.client)}
+
+    def require_same_topics(self, names: Iterable[str]) -> None:
+        """Raises TopicChangedError if one of the plan's topics was deleted, even if it exists again."""
+        ids = {name: each.id for name, each in self.list_topics().items()}
+        if gone := sorted(name for name in names if name in self.topic_ids and ids.get(name) != self.topic_ids[name]):
+            place = "here" if self._source_address is None else "at the source"
+            raise TopicChangedError(f"{some_of(gone)} was deleted {place} meanwhile")
+
+    def wait(self, timeout: ProgressTimeout, problem: str, partitions: Iterable[TopicPartition]) -> None:
+        """Pauses before another attempt at the partitions. Raises TopicChangedError if waiting cannot help."""
+        if timeout.waited_s >= CHANGE_CHECK_S:
+            self.require_same_topics({each.topic for each in partitions})
+        timeout.wait(problem)
 
     def read_configs(self, names: Collection[str]) -> dict[str, TopicConfig]:
         """Returns the settings of those topics whose settings can be read."""
-        resources, found = [Resource(TOPIC, name) for name in names], {}
         with self.naming_errors():
-            for start in range(0, len(resources), TOPICS_PER_REQUEST):
-                some = resources[start : start + TOPICS_PER_REQUEST]
-                try:
-                    described = describe_configs(self.client, some, skips_deleted=True, skips_denied=True)
-                except UnsupportedApiError:
-                    break
-                for resource, entries in described.items():
-                    values = {each.name: each.value for each in entries if each.value is not None}
-                    own = {each.name for each in entries if each.config_source == ConfigSource.DYNAMIC_TOPIC}
-                    found[resource.name] = TopicConfig(values, {key: values[key] for key in values if key in own})
-        return found
+            try:
+                return read_configs(self.client, TOPIC, names)
+            except UnsupportedApiError:
+                return {}
 
     def list_partitions(self, topics: Collection[str]) -> list[TopicPartition]:
         with self.naming_errors():
@@ -111,7 +134,8 @@ class Cluster:
                     listed = {}  # A new leader may not know the partition yet.
                 found |= {key: each.offset for key, each in listed.items()}
                 if len(listed) < len(missing):
-                    timeout.wait(f"{some_of(sorted(missing.keys() - listed.keys()))} has no leader, or was deleted")
+                    unlisted = sorted(missing.keys() - listed.keys())
+                    self.wait(timeout, f"{some_of(unlisted)} has no leader", unlisted)
         return found
 
     def read_bounds(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, Bounds]:
@@ -123,7 +147,7 @@ class Cluster:
 
     def find_unreadable(self, topics: Collection[str]) -> set[str]:
         """Returns the topics that the login may not read. Any broker checks that before it looks at the partition."""
-        request = _build_fetch({TopicPartition(name, 0): 1 << 62 for name in topics}, 1, 1, 0)
+        request = build_fetch({TopicPartition(name, 0): (1 << 62, 1) for name in topics}, 1, 0)
         with self.naming_errors():
             response = self.client.retry(
                 lambda: self.client.ask(request, FetchResponse, newest=LAST_VERSION_WITH_TOPIC_NAMES)
@@ -145,83 +169,23 @@ class Cluster:
     def forget_leader(self, partition: TopicPartition) -> None:
         self._leaders.pop(partition, None)
 
-    def fetch(self, positions: Mapping[TopicPartition, int], partition_bytes: int | None = None) -> list[Fetched]:
-        """Returns committed batches of at least one partition. Every position must be below the last stable offset.
 
-        A result either has a whole batch, or the error OFFSET_OUT_OF_RANGE. An empty response never counts as the end
-        of a log, because quotas and tiered storage cause those too.
-        """
-        timeout = ProgressTimeout(self.client)
-        size = partition_bytes or max(ROUND_BYTES // len(positions), PARTITION_BYTES_MIN)
-        with self.naming_errors():
-            while True:
-                # A broker serves partitions in the order of the request, until the response is full.
-                ordered = sorted(positions, key=lambda each: self._last_served.get(each, 0))
-                grouped = self.group_by_leader(ordered)
-                requests = {
-                    leader: _build_fetch(
-                        {each: positions[each] for each in some}, size, ROUND_BYTES // len(grouped), FETCH_WAIT_MS
-                    )
-                    for leader, some in grouped.items()
-                }
-                problem = f"no records arrive from {some_of(f'{each} at offset {positions[each]}' for each in ordered)}"
-                found: list[Fetched] = []
-                for leader, outcome in self.client.map_outcomes(partial(self._ask, requests), requests).items():
-                    if isinstance(outcome, FetchResponse):
-                        found += self._read_response(outcome, positions)
-                    elif isinstance(outcome, UnreachableError):
-                        problem = str(outcome)
-                        for each in grouped[leader]:
-                            self.forget_leader(each)
-                    else:
-                        raise outcome
-                if found:
-                    self._rounds += 1
-                    self._last_served |= {each.partition: self._rounds for each in found}
-                    return found
-                timeout.wait(problem)
-
-    def _ask(self, requests: Mapping[int, FetchRequest], leader: int) -> FetchResponse:
-        response = self.client.ask(requests[leader], FetchResponse, leader, newest=LAST_VERSION_WITH_TOPIC_NAMES)
-        if response.error_code:
-            raise UnreachableError(f"broker {leader}: {RefusedError(response.error_code)}")
-        return response
-
-    def _read_response(self, response: FetchResponse, positions: Mapping[TopicPartition, int]) -> Iterator[Fetched]:
-        for topic in response.responses:
-            for each in topic.partitions:
-                partition = TopicPartition(topic.topic, each.partition_index)
-                start = positions[partition]
-                if each.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                    yield Fetched(partition, start, error_code=each.error_code)
-                elif each.error_code:
-                    error = RefusedError(each.error_code, None, "read", topic=partition.topic)
-                    if not error.is_retriable and each.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-                        raise ClientError(f"{partition} at offset {start}: {error}")
-                    self.forget_leader(partition)
-                elif isinstance(each.records, bytes | bytearray | memoryview):
-                    aborted = [(one.first_offset, one.producer_id) for one in each.aborted_transactions or ()]
-                    with reporting_damage(partition):
-                        has_batch = any(
-                            one.next_offset > start for one in iter_batches(each.records, partial_tail=True)
-                        )
-                    if has_batch:
-                        yield Fetched(partition, start, each.records, aborted)
+def read_configs(client: Client, resource_type: int, names: Collection[str]) -> dict[str, TopicConfig]:
+    """Returns the settings of those topics or groups that exist, and whose settings the login may read."""
+    resources, found = [Resource(resource_type, name) for name in names], {}
+    for start in range(0, len(resources), RESOURCES_PER_REQUEST):
+        some = resources[start : start + RESOURCES_PER_REQUEST]
+        for resource, entries in describe_configs(client, some, skips_deleted=True, skips_denied=True).items():
+            values = {each.name: each.value for each in entries if each.value is not None}
+            own = {each.name for each in entries if each.config_source in _OWN_SOURCES}
+            found[resource.name] = TopicConfig(values, {key: values[key] for key in values if key in own})
+    return found
 
 
-@contextmanager
-def reporting_damage(partition: TopicPartition) -> Iterator[None]:
-    try:
-        yield
-    except DecodeError as error:
-        raise SourceError(f"Records of {partition} are damaged: {error}. Leave the topic out with --exclude") from None
-
-
-def _build_fetch(
-    positions: Mapping[TopicPartition, int], partition_bytes: int, size: int, wait_ms: int
-) -> FetchRequest:
+def build_fetch(reads: Mapping[TopicPartition, tuple[int, int]], size: int, wait_ms: int) -> FetchRequest:
+    """`reads` has the offset and the size for each partition."""
     topics: list[FetchRequest.FetchTopic] = []
-    for (topic, number), offset in positions.items():
+    for (topic, number), (offset, partition_bytes) in reads.items():
         if not topics or topics[-1].topic != topic:
             topics.append(FetchRequest.FetchTopic(topic=topic, partitions=[]))
         topics[-1].partitions.append(

@@ -14,9 +14,11 @@ from dataclasses import dataclass
 from admin.migration.activity import Bounds
 from admin.migration.batches import Chunk, ends_with_skip, rewrite, skip_to
 from admin.migration.checker import Checker, compare_tail
-from admin.migration.cluster import ROUND_BYTES, Cluster, ProgressTimeout, reporting_damage
+from admin.migration.cluster import ProgressTimeout
 from admin.migration.comparison import Side
 from admin.migration.destination import Destination, describe_failure
+from admin.migration.disk_room import DiskGuard
+from admin.migration.fetcher import ROUND_BYTES, Fetcher, reporting_damage
 from admin.migration.plan import advise_starting_over
 from client.batching import run_in_parallel
 from protocol.extensions.migration_call import CopyAppend, CopyResult
@@ -36,7 +38,7 @@ class _Progress:
 class Copier:
     def __init__(
         self,
-        source: Cluster,
+        source: Fetcher,
         destination: Destination,
         *,
         compacted_there: Collection[str],
@@ -47,6 +49,7 @@ class Copier:
         self._partitions: dict[TopicPartition, _Progress] = {}
         self._prefetched: list[Fetched] = []
         self._failure = ""
+        self._disks = DiskGuard(destination.client)
         self.problems: dict[str, str] = {}
         """The topics that cannot be continued, each with the reason and the remedy."""
         self.overtaken: dict[TopicPartition, range] = {}
@@ -91,6 +94,7 @@ class Copier:
                 with reporting_damage(key):
                     chunks[key] = rewrite(fetched, is_compacted=key.topic in self._compacted_here, max_bytes=room)
                 room -= len(chunks[key].batches)
+        self._disks.claim(sum(len(each.batches) for each in chunks.values()), self._partitions)
         appends = {key: self._build_append(key, positions[key], chunk.batches) for key, chunk in chunks.items()}
         following = {
             key: offset
@@ -100,17 +104,21 @@ class Copier:
         }
         results: dict[TopicPartition, CopyResult] = {}
 
+        def append() -> None:
+            results.update(self._append(appends))
+            for key in results:
+                self.records[key.topic] += chunks[key].records_count
+                self.sizes[key.topic] += len(chunks[key].batches)
+
         def prefetch() -> None:
             self._prefetched = self._source.fetch(following) if following else []
 
         # Each thread has its own cluster's client.
-        run_in_parallel([lambda: results.update(self._append(appends)), prefetch])
+        run_in_parallel([append, prefetch])
         for key, chunk in chunks.items():
             progress = self._partitions[key]
             if key in results:
                 progress.position, progress.source_epoch = chunk.end_offset, chunk.source_epoch
-                self.records[key.topic] += chunk.records_count
-                self.sizes[key.topic] += len(chunk.batches)
             else:
                 progress.position = None
         return bool(results)

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from admin.migration.check_step import run_comparisons
-from admin.migration.cluster import ProgressTimeout
+from admin.migration.check_step import count_blocked, run_comparisons
+from admin.migration.cluster import CHANGE_CHECK_S, ProgressTimeout, TopicChangedError
 from admin.migration.comparison import Comparison, Side
 from admin.migration.copier import Copier
 from admin.migration.migration import Migration
-from admin.migration.plan import Action, TopicPlan, advise_starting_over
+from admin.migration.plan import Action, Finish, TopicPlan, advise_starting_over
 from admin.migration.settings import Origin, decode_origin, may_lack_tombstones
-from client.topics import NewTopic, everything
+from client.topics import CLUSTER_DEFAULT, NewTopic, create_topics
 from common.listing import some_of
 from config.migration import SOURCE_KEY
+from protocol.errors import ErrorCode
+from protocol.ids import uuid_to_string
 
 
 def copy_topics(migration: Migration) -> None:
@@ -37,24 +39,24 @@ def copy_topics(migration: Migration) -> None:
             migration.problems[plan.name] = (
                 "the source removes tombstones faster than they are copied. Raise its delete.retention.ms"
             )
-    _verify_source_ids(migration)
+    migration.source.require_same_topics(each.name for each in migration.copied)
 
 
 def _prepare(migration: Migration, now_ms: int) -> None:
-    """Creates the missing topics and partitions, and marks the topics as unfinished copies."""
-    new = []
-    marked = {}
-    for plan in migration.select(Action.CREATE, Action.ADOPT):
-        assert plan.source is not None
-        settings = {} if plan.settings is None else plan.settings.values
-        settings = settings | {SOURCE_KEY: Origin(migration.cluster_id, plan.source.id_text, now_ms).encode()}
-        if plan.existing is None:
-            new.append(NewTopic(plan.name, plan.source.partitions, configs=settings))
-        else:
-            assert plan.existing.config is not None
-            marked[plan.name] = {key: text for key, text in settings.items() if key not in plan.existing.config.own}
-    _create(migration, new)
-    migration.destination.change_settings(marked)
+    """Creates the missing topics and partitions, and adopts the empty topics."""
+    created, adopted = migration.select(Action.CREATE), migration.select(Action.ADOPT)
+    migration.stored.forget_finishes(
+        [each.name for each in (*created, *adopted, *migration.select(Action.UNUSED)) if each.finish is not None]
+    )
+    _require_unfinished(migration, [*created, *adopted])
+    create_copies(migration, created, now_ms)
+    _adopt(migration, adopted, now_ms)
+    _await_copies(migration, [each.name for each in migration.copied])
+    # Another run may have finished a topic, and a user have deleted it, between the check above and the creation.
+    for name, finish in _find_finished(migration, created).items():
+        if name not in migration.problems and finish.copy_id != uuid_to_string(migration.destination.topic_ids[name]):
+            migration.destination.delete_copy(name)
+            raise TopicChangedError(f"{name} was finished meanwhile")
     migration.destination.add_partitions(
         {
             plan.name: plan.source.partitions
@@ -62,13 +64,87 @@ def _prepare(migration: Migration, now_ms: int) -> None:
             if plan.source and plan.existing and plan.existing.partitions < plan.source.partitions
         }
     )
-    _await_copies(migration, [each.name for each in migration.copied])
-    _release_written(migration, migration.select(Action.ADOPT))
+    for plan in (*created, *adopted):
+        if plan.settings and plan.settings.left_out:
+            left_out = ", ".join(plan.settings.left_out)
+            migration.reporter.warn(f"{plan.name} does not get the source's settings {left_out}")
 
 
-def _create(migration: Migration, topics: Sequence[NewTopic]) -> None:
-    for name, error in migration.destination.create(topics).items():
+def _find_finished(migration: Migration, plans: Collection[TopicPlan]) -> dict[str, Finish]:
+    if plans:
+        migration.stored.refresh()
+    return {each.name: finish for each in plans if (finish := migration.stored.find_finish(each.name)) is not None}
+
+
+def _require_unfinished(migration: Migration, plans: Collection[TopicPlan]) -> None:
+    if finished := _find_finished(migration, plans):
+        raise TopicChangedError(f"{some_of(finished)} was finished meanwhile")
+
+
+def _build_origin(migration: Migration, plan: TopicPlan, now_ms: int) -> Origin:
+    assert plan.source is not None
+    return Origin(migration.cluster_id, plan.source.id_text, now_ms)
+
+
+def create_copies(
+    migration: Migration, plans: Collection[TopicPlan], now_ms: int = 0, *, validate_only: bool = False
+) -> None:
+    """Creates marked topics. One that the run has just deleted gets its former settings and number of replicas."""
+    topics = []
+    for plan in plans:
+        assert plan.source is not None
+        own = (migration.configs.get(plan.name) or plan.future_config).own
+        settings = {**own, SOURCE_KEY: _build_origin(migration, plan, now_ms).encode()}
+        replicas = CLUSTER_DEFAULT if plan.existing is None else plan.existing.replicas
+        topics.append(NewTopic(plan.name, plan.source.partitions, replicas, configs=settings))
+    for name, error in create_topics(migration.destination.client, topics, validate_only=validate_only).items():
+        if error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise TopicChangedError(f"{name} was created here meanwhile")
         migration.problems[name] = f"it cannot be created: {error}"
+
+
+def _adopt(migration: Migration, plans: Collection[TopicPlan], now_ms: int) -> None:
+    """Turns empty topics into copies.
+
+    Only the leaders can tell that a topic is still empty, and only once they reject producers. So it first gets a
+    marker with which no run fills it, and gets the real marker and its settings after that check.
+    """
+    destination = migration.destination
+    origins = {each.name: _build_origin(migration, each, now_ms) for each in plans}
+    markers = {name: replace(each, is_adopting=True).encode() for name, each in origins.items()}
+    present = {each.name: each.existing.config.own for each in plans if each.existing and each.existing.config}
+    added = {
+        each.name: {key: text for key, text in each.future_config.own.items() if key not in present[each.name]}
+        for each in plans
+    }
+    # If another run has adopted and finished the topic since the plan was made, it has added these settings.
+    destination.change_settings(
+        {name: {SOURCE_KEY: marker} for name, marker in markers.items()},
+        {name: {**dict.fromkeys(added[name]), SOURCE_KEY: present[name].get(SOURCE_KEY)} for name in markers},
+    )
+    ends = destination.read_ends(destination.list_partitions(markers))
+    unfit = {key.topic for key, each in ends.items() if each.end_offset} | _find_finished(migration, plans).keys()
+    destination.change_settings(
+        {
+            name: {SOURCE_KEY: None} if name in unfit else {**added[name], SOURCE_KEY: origins[name].encode()}
+            for name in markers
+        },
+        {name: {SOURCE_KEY: marker} for name, marker in markers.items()},
+    )
+    if unfit:
+        raise TopicChangedError(f"{some_of(sorted(unfit))} was written or finished here meanwhile")
+
+
+def release_unadopted(migration: Migration) -> None:
+    """Makes the topics writable again whose adoption was interrupted, and cannot be completed."""
+    markers = {
+        name: each.existing.marker
+        for name, each in migration.plans.items()
+        if each.existing is not None and each.existing.is_adopting and each.action is not Action.ADOPT
+    }
+    migration.destination.change_settings(
+        {name: {SOURCE_KEY: None} for name in markers}, {name: {SOURCE_KEY: each} for name, each in markers.items()}
+    )
 
 
 def _await_copies(migration: Migration, names: Collection[str], deleted_ids: Collection[bytes] = ()) -> None:
@@ -76,40 +152,32 @@ def _await_copies(migration: Migration, names: Collection[str], deleted_ids: Col
     destination, timeout = migration.destination, ProgressTimeout(migration.destination.client)
     while True:
         topics, configs = destination.list_topics(), destination.read_configs(names)
+        origins = {name: decode_origin(each.own.get(SOURCE_KEY, "")) for name, each in configs.items()}
         missing = [
             name
             for name in names
             if name not in topics
             or topics[name].id in deleted_ids
-            or name not in configs
-            or SOURCE_KEY not in configs[name].own
+            or not (origin := origins.get(name))
+            or origin.is_adopting
         ]
         if not missing:
             break
-        timeout.wait(f"the destination does not report {some_of(missing)} as an unfinished copy")
-    destination.topic_ids |= {name: topics[name].id for name in names}
+        problem = f"the destination does not report {some_of(missing)} as an unfinished copy"
+        if timeout.waited_s >= CHANGE_CHECK_S:
+            raise TopicChangedError(problem)
+        timeout.wait(problem)
+    # The id of an existing topic stays that of the plan, so that a replaced topic is noticed.
+    destination.topic_ids = {name: topics[name].id for name in names} | destination.topic_ids
     migration.configs |= configs
 
 
-def _release_written(migration: Migration, adopted: Collection[TopicPlan]) -> None:
-    """Gives back the topics that a producer has written just before they became read-only."""
-    ends = migration.destination.read_ends(migration.list_existing(adopted))
-    if written := {key.topic for key, each in ends.items() if each.end_offset}:
-        migration.destination.make_writable(written)
-        migration.problems |= dict.fromkeys(written, "a producer has begun to write to it here. Stop the producer")
-
-
 def _create_again(migration: Migration, plans: Collection[TopicPlan], now_ms: int) -> None:
-    old_ids = [migration.destination.topic_ids[each.name] for each in plans]
+    destination, old_ids = migration.destination, set()
     for plan in plans:
-        assert plan.source is not None
-        origin = Origin(migration.cluster_id, plan.source.id_text, now_ms)
-        settings = {**migration.configs[plan.name].own, SOURCE_KEY: origin.encode()}
-        topic = NewTopic(plan.name, plan.source.partitions, configs=settings)
-        migration.destination.delete_copy(plan.name)
-        _create(
-            migration, [topic if plan.existing is None else topic._replace(replication_factor=plan.existing.replicas)]
-        )
+        destination.delete_copy(plan.name)
+        old_ids.add(destination.topic_ids.pop(plan.name))
+        create_copies(migration, [plan], now_ms)
         del migration.records[plan.name], migration.sizes[plan.name]
     _await_copies(migration, [each.name for each in plans if each.name not in migration.problems], old_ids)
 
@@ -126,6 +194,8 @@ def _copy(migration: Migration, plans: Collection[TopicPlan]) -> None:
         with migration.reporter.progress("copying") as report:
             copier.run({key: each.stable_end for key, each in sources.items()}, report)
     finally:
+        migration.records.update(copier.records)
+        migration.sizes.update(copier.sizes)
         for key, offsets in sorted(copier.overtaken.items()):
             migration.reporter.warn(
                 f"the source has deleted the offsets {offsets.start} to {offsets.stop - 1} of {key} before they "
@@ -133,8 +203,7 @@ def _copy(migration: Migration, plans: Collection[TopicPlan]) -> None:
                 "often, or raise the source's retention"
             )
     migration.problems |= copier.problems
-    migration.records.update(copier.records)
-    migration.sizes.update(copier.sizes)
+    migration.uncopied |= count_blocked(migration, sources)
 
 
 def _verify_tombstones(migration: Migration, plans: Collection[TopicPlan], began_ms: int) -> list[TopicPlan]:
@@ -163,19 +232,12 @@ def _verify_tombstones(migration: Migration, plans: Collection[TopicPlan], began
             migration.problems[name] = f"the copy differs ({each.difference}). {advise_starting_over(name)}"
         elif each.is_uncertain:
             unproven.add(name)
+    incomplete = {*outdated, *unproven, *migration.problems}
     migration.destination.change_settings(
         {
             name: {SOURCE_KEY: replace(origin, complete_ms=began_ms).encode()}
             for name, origin in origins.items()
-            if origin.complete_ms != began_ms and name not in {*outdated, *unproven, *migration.problems}
+            if origin.complete_ms != began_ms and name not in incomplete
         }
     )
     return [each for each in doubted if each.name in outdated and each.name not in migration.problems]
-
-
-def _verify_source_ids(migration: Migration) -> None:
-    with migration.source.naming_errors():
-        ids = {each.name: each.id for each in everything(migration.source.client)[1]}
-    for plan in migration.copied:
-        if plan.source is not None and ids.get(plan.name) != plan.source.id:
-            migration.problems[plan.name] = f"it was deleted at the source meanwhile. {advise_starting_over(plan.name)}"

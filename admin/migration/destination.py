@@ -8,18 +8,28 @@ from typing import Final
 
 import msgspec
 
-from admin.migration.cluster import Cluster, ProgressTimeout
-from client.client import ANYONE, Client
-from client.configs import TOPIC, Resource, alter_configs, describe_configs
+from admin.migration.cluster import CHANGE_CHECK_S, ProgressTimeout, TopicChangedError
+from admin.migration.fetcher import Fetcher
+from client.client import ANYONE
+from client.configs import TOPIC, Resource, alter_many_configs, describe_broker_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
-from client.topics import NewTopic, Topic, add_partitions, all_topics, create_topics, delete_topic_with_id
+from client.topics import add_partitions, delete_topic_with_id
 from common.listing import some_of
 from config.migration import SOURCE_KEY
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
-from protocol.extensions.migration_call import AppendToCopies, CopyAppend, CopyReply, CopyResult
+from protocol.extensions.migration_call import (
+    CONDITION_FAILED,
+    CONDITION_KEY,
+    MIGRATION_LEVEL,
+    AppendToCopies,
+    CopyAppend,
+    CopyReply,
+    CopyResult,
+    TopicCondition,
+)
 from protocol.extensions.serialization import to_msgpack
-from protocol.ids import TopicPartition, Uuid
+from protocol.ids import TopicPartition
 
 APPENDS_PER_CALL: Final = 5000
 _PASSING: Final = frozenset(
@@ -37,52 +47,75 @@ _PASSING: Final = frozenset(
 _UPGRADE: Final = "Every node of the destination must run this release of Barnabas, or a later one"
 
 
-class Destination(Cluster):
+class Destination(Fetcher):
     """The client must have the id `MIGRATION_CLIENT_ID`."""
-
-    def __init__(self, client: Client) -> None:
-        super().__init__(client)
-        self.topic_ids: dict[str, Uuid] = {}
 
     def check_support(self) -> None:
         """Raises ClientError unless all nodes protect unfinished copies, and the login may write them."""
         self.client.retry(lambda: self._call(ANYONE, []))
 
-    def list_topics(self) -> dict[str, Topic]:
-        return {each.name: each for each in all_topics(self.client)}
+    def read_broker_setting(self, key: str) -> str:
+        def attempt() -> str:
+            broker = min(self.client.view().nodes)
+            (entry,) = describe_broker_configs(self.client, [broker], keys=[key])[broker]
+            return entry.value or ""
 
-    def create(self, topics: Sequence[NewTopic]) -> dict[str, RefusedError]:
-        return create_topics(self.client, topics)
+        return self.client.retry(attempt)
 
     def add_partitions(self, totals: Mapping[str, int]) -> None:
-        self.client.map_by_key(lambda name: add_partitions(self.client, {name: totals[name]}), totals)
+        outcomes = self.client.map_outcomes(lambda name: add_partitions(self.client, {name: totals[name]}), totals)
+        for name, error in outcomes.items():
+            if isinstance(error, RefusedError) and len(self.list_partitions([name])) >= totals[name]:
+                raise TopicChangedError(f"{name} has got partitions here meanwhile")
+            if error is not None:
+                raise error
 
-    def change_settings(self, changes: Mapping[str, Mapping[str, str]]) -> None:
-        self.client.map_by_key(lambda name: alter_configs(self.client, Resource(TOPIC, name), changes[name]), changes)
+    def change_settings(
+        self,
+        changes: Mapping[str, Mapping[str, str | None]],
+        expected: Mapping[str, dict[str, str | None]] | None = None,
+    ) -> None:
+        """Changes each topic only if it still has its id, its marker, and the `expected` settings.
+
+        Raises TopicChangedError otherwise.
+        """
+        edits = {}
+        for name, settings in changes.items():
+            condition = TopicCondition(self.topic_ids[name], {} if expected is None else expected[name])
+            edits[Resource(TOPIC, name)] = {**settings, CONDITION_KEY: msgspec.json.encode(condition).decode()}
+        for resource, error in alter_many_configs(self.client, edits).items():
+            if error.code == CONDITION_FAILED:
+                raise TopicChangedError(f"{resource.name} was finished or changed here meanwhile")
+            raise error
 
     def delete_copy(self, name: str) -> None:
-        """Deletes an unfinished copy. Raises ClientError if it has been finished or replaced meanwhile."""
-        self.read_ends([TopicPartition(name, 0)])
+        """Deletes an unfinished copy. The controller refuses if it has been finished meanwhile."""
         try:
             delete_topic_with_id(self.client, self.topic_ids[name])
         except RefusedError as error:
-            if error.code != ErrorCode.UNKNOWN_TOPIC_ID:  # The response to an earlier attempt was lost.
-                raise
+            if error.code in (CONDITION_FAILED, ErrorCode.UNKNOWN_TOPIC_ID):
+                raise TopicChangedError(f"{name} was finished or deleted here meanwhile") from None
+            raise
 
     def make_writable(self, names: Collection[str]) -> None:
-        """Removes the setting of unfinished copies, and waits until every running broker knows."""
+        """Removes the markers, and waits until every running broker knows."""
         client = self.client
-        client.map_by_key(lambda name: alter_configs(client, Resource(TOPIC, name), {}, [SOURCE_KEY]), names)
-        resources, timeout = [Resource(TOPIC, name) for name in names], ProgressTimeout(client)
+        self.change_settings({name: {SOURCE_KEY: None} for name in names})
+        timeout = ProgressTimeout(client)
 
         def is_behind(broker: int) -> bool:
             with client.timeout(5):
-                return any(describe_configs(client, resources, keys=[SOURCE_KEY], to=broker).values())
+                return bool(self._find_marked(names, broker))
 
         while behind := [
             broker for broker, is_it in client.map_successes(is_behind, client.view().nodes).items() if is_it
         ]:
             timeout.wait(f"the topics are still read-only at broker {some_of(behind)}")
+
+    def _find_marked(self, names: Collection[str], broker: int = ANYONE) -> set[str]:
+        resources = [Resource(TOPIC, name) for name in names]
+        found = describe_configs(self.client, resources, keys=[SOURCE_KEY], to=broker, skips_deleted=True)
+        return {resource.name for resource, entries in found.items() if entries}
 
     def append(self, appends: Mapping[TopicPartition, CopyAppend]) -> dict[TopicPartition, CopyResult]:
         """Makes one attempt at each partition's leader. The errors in the results may pass; others are raised."""
@@ -111,7 +144,10 @@ class Destination(Cluster):
             if failed := [key for key in missing if key not in found]:
                 if len(failed) < len(missing):
                     timeout.reset()
-                timeout.wait(describe_failure(failed[0], results[failed[0]]))
+                names = {each.topic for each in failed}
+                if timeout.waited_s >= CHANGE_CHECK_S and (unmarked := names - self._find_marked(names)):
+                    raise TopicChangedError(f"{some_of(sorted(unmarked))} was finished or deleted here meanwhile")
+                self.wait(timeout, describe_failure(failed[0], results[failed[0]]), failed)
         return found
 
     def _append_at(
@@ -131,11 +167,14 @@ class Destination(Cluster):
             raise ClientError(f"The destination runs Apache Kafka or an older release. {_UPGRADE}") from None
         check(response.error_code, operation="cluster-action")
         reply = msgspec.msgpack.decode(response.reply, type=CopyReply)
-        if reply.unsupported_nodes:
+        if older := reply.unsupported_nodes or sorted(
+            key for key, level in reply.levels.items() if level < MIGRATION_LEVEL
+        ):
             raise ClientError(
-                f"Node {some_of(reply.unsupported_nodes)} runs Apache Kafka or an older release, or has never "
-                f"started. {_UPGRADE}"
+                f"Node {some_of(older)} runs Apache Kafka or an older release, or has never started. {_UPGRADE}"
             )
+        if not reply.levels:
+            raise ClientError(f"The destination runs an older release. {_UPGRADE}")
         return reply.results
 
 

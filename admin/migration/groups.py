@@ -1,43 +1,82 @@
-"""Reads the source's groups, and commits their offsets at the destination.
+"""Reads the source's groups.
 
-Offsets are committed without their leader epochs. Those belong to the source, and would make Java's consumer wait for
-a leader that never comes.
+Some sources, such as Azure Event Hubs, list a group only while it has members, which it must not have at the finish. So
+every run that copies stores the names that it sees, and the finish also asks for those.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
 
 from admin.migration.activity import GroupState
-from admin.migration.cluster import Cluster
-from client.any_group import find_group, positions_of, set_positions
+from admin.migration.migration import Migration
+from admin.migration.plan import matches
+from admin.migration.stored_state import GROUPS_MAX
+from client.any_group import find_group, positions_of
 from client.client import Client
-from client.errors import DENIED, ClientError, RefusedError, UnsupportedApiError
-from client.groups import SHARE, Group, Listing, commit, list_all_groups, stable_offsets
+from client.errors import ClientError, RefusedError, UnsupportedApiError
+from client.groups import CLASSIC, EMPTY, SHARE, Group, Listing, list_all_groups, stable_offsets
 from common.listing import some_of
 from protocol.acls import Operation
+from protocol.errors import ErrorCode
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 
-def read_groups(source: Cluster, topics: Collection[str]) -> tuple[dict[str, GroupState], list[str]]:
-    """Returns the groups that read these topics, and warnings about groups that the login may not see."""
-    client, wanted = source.client, frozenset(topics)
-    groups: dict[str, GroupState] = {}
-    denied, warnings = [], []
-    with source.naming_errors():
+class SourceGroups(NamedTuple):
+    groups: dict[str, GroupState]
+    """The groups with offsets in the topics."""
+    obstacles: list[str]
+    """A sentence for each group that cannot be read."""
+
+
+def remember_groups(migration: Migration) -> None:
+    try:
+        types = {name: each.type for name, each in _list_groups(migration).items()}
+    except ClientError as error:  # Records can be copied without them, and the finish lists them again.
+        migration.reporter.warn(str(error))
+        return
+    if excess := migration.stored.store_groups(migration.cluster_id, types):
+        migration.reporter.warn(
+            f"only {GROUPS_MAX:,} groups are remembered, so the finish copies {some_of(excess)} only if the source "
+            "still lists them, or --group names them"
+        )
+
+
+def _list_groups(migration: Migration) -> dict[str, Listing]:
+    with migration.source.naming_errors():
+        return {each.id: each for each in list_all_groups(migration.source.client) if each.reads_topics}
+
+
+def read_groups(migration: Migration, topics: Collection[str]) -> SourceGroups:
+    """Reads the groups that the source lists, that earlier runs have seen, or that the user has named."""
+    client, choices, wanted = migration.source.client, migration.choices, frozenset(topics)
+    if not wanted:
+        return SourceGroups({}, [])
+    known = dict.fromkeys(choices.groups, CLASSIC) | migration.stored.list_groups(migration.cluster_id)
+    listings = {name: Listing(name, "", "", group_type) for name, group_type in known.items()} | _list_groups(migration)
+    chosen = [each for name, each in sorted(listings.items()) if not matches(name, choices.excluded_groups)]
+    with migration.source.naming_errors():
         if not _sees_all_groups(client):
-            warnings.append("the source lists only the groups that the login may describe; others are not copied")
-        listed = [each for each in list_all_groups(client) if each.reads_topics]
-        for listing, outcome in client.map_outcomes(lambda each: _read_group(client, each, wanted), listed).items():
-            if isinstance(outcome, RefusedError) and outcome.code in DENIED:
-                denied.append(listing.id)
-            elif isinstance(outcome, ClientError):
-                raise ClientError(f"group {listing.id}: {outcome}")
-            elif outcome.positions or outcome.members:
-                groups[listing.id] = outcome
-    if denied:
-        warnings.append(f"the login may not describe group {some_of(denied, 50)} at the source, which is not copied")
-    return groups, warnings
+            migration.reporter.warn(
+                "the source may list only the groups that the login may describe; add others with --group"
+            )
+    if chosen:
+        client.note_groups()
+    found = SourceGroups({}, [])
+    for (name, *_), outcome in client.map_outcomes(lambda each: _read_group(client, each, wanted), chosen).items():
+        if isinstance(outcome, ClientError):
+            found.obstacles.append(f"group {quote_empty(name)} cannot be read at the source: {outcome}")
+        elif outcome.positions:
+            found.groups[name] = outcome
+        elif outcome.members:
+            migration.reporter.warn(f"group {name} reads at the source, but has no offsets to copy")
+    return found
+
+
+def quote_empty(name: str) -> str:
+    """Old Java consumers without a group.id commit under the empty name."""
+    return name or "''"
 
 
 def _sees_all_groups(client: Client) -> bool:
@@ -51,13 +90,23 @@ def _sees_all_groups(client: Client) -> bool:
 
 
 def _read_group(client: Client, listing: Listing, topics: frozenset[str]) -> GroupState:
-    positions = {
-        key: each for key, each in positions_of(client, listing.id, listing.type).items() if key.topic in topics
-    }
-    group = find_group(client, listing.id)
+    name, group_type = listing.id, listing.type
+    try:
+        positions = {key: each for key, each in positions_of(client, name, group_type).items() if key.topic in topics}
+    except RefusedError as error:
+        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:  # For an unknown group, Apache Kafka returns no offsets instead.
+            raise
+        return GroupState(group_type, {})
+    try:
+        # The empty name can be neither joined nor described.
+        group = find_group(client, name) if name and listing.state != EMPTY else None
+    except ClientError:
+        if positions:
+            raise
+        group = None
     members = [] if group is None else list(_list_readers(group, topics, has_positions=bool(positions)))
-    is_pending = bool(positions) and listing.type != SHARE and bool(stable_offsets(client, listing.id, positions)[1])
-    return GroupState(listing.type, positions, members, is_pending)
+    is_pending = bool(positions) and group_type != SHARE and bool(stable_offsets(client, name, positions)[1])
+    return GroupState(group_type, positions, members, is_pending)
 
 
 def _list_readers(group: Group, topics: frozenset[str], *, has_positions: bool) -> Iterator[str]:
@@ -66,40 +115,3 @@ def _list_readers(group: Group, topics: frozenset[str], *, has_positions: bool) 
         # During a rebalance, and in a streams group, the topics of a member are unknown.
         if member.topics & topics or (has_positions and not member.topics):
             yield member.name
-
-
-def find_running(client: Client, names: Collection[str]) -> list[str]:
-    """Returns those of the groups that have members."""
-    found = client.map_by_key(lambda name: find_group(client, name), names)
-    return sorted(name for name, group in found.items() if group is not None and group.members)
-
-
-def drop_known(client: Client, groups: Mapping[str, GroupState], unused: Collection[str]) -> dict[str, GroupState]:
-    """Returns the groups' positions to commit.
-
-    The `unused` topics are writable, so their positions must not replace any that the destination already has.
-    """
-
-    def drop(name: str) -> GroupState:
-        group = groups[name]
-        if not any(key.topic in unused for key in group.positions):
-            return group
-        known = positions_of(client, name, group.type)
-        kept = {key: each for key, each in group.positions.items() if key.topic not in unused or key not in known}
-        return group._replace(positions=kept)
-
-    return {name: group for name, group in client.map_by_key(drop, groups).items() if group.positions}
-
-
-def commit_groups(client: Client, groups: Mapping[str, GroupState]) -> None:
-    def commit_one(name: str) -> None:
-        group = groups[name]
-        offsets = {key: each.offset for key, each in group.positions.items()}
-        if group.type == SHARE:
-            set_positions(client, name, SHARE, offsets)
-        else:
-            commit(client, name, offsets, metadata={key: each.metadata for key, each in group.positions.items()})
-
-    for name, outcome in client.map_outcomes(commit_one, groups).items():
-        if outcome is not None:
-            raise ClientError(f"The offsets of group {name} cannot be committed, so no topic was finished: {outcome}")

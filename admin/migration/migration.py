@@ -1,6 +1,7 @@
 """The state of one run, which its steps share.
 
-A topic with a problem is left as it is, and the steps continue with the others.
+A topic with a problem is left as it is, and the steps continue with the others. If a topic is finished or deleted
+during a run, the run makes a new plan, and continues as a repeated command would.
 """
 
 from __future__ import annotations
@@ -9,18 +10,28 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
-from typing import Protocol
+from typing import Final, Protocol, TypeVar
 
-from admin.migration.cluster import Cluster
+from admin.migration.cluster import TopicChangedError
 from admin.migration.destination import Destination
-from admin.migration.inventory import Inventory
+from admin.migration.fetcher import Fetcher
+from admin.migration.inventory import Choices, take_inventory
 from admin.migration.plan import Action, TopicPlan
 from admin.migration.settings import TopicConfig
+from admin.migration.stored_state import StoredState
 from protocol.ids import TopicPartition
+
+T = TypeVar("T")
+
+PLANS_MAX: Final = 20
+PLAN_PAUSE_S: Final = 0.5
 
 
 class Reporter(Protocol):
     def warn(self, text: str) -> None: ...
+
+    def confirm(self, question: str) -> None:
+        """Raises ClientError unless the user agrees."""
 
     def progress(self, what: str) -> AbstractContextManager[Callable[[int], None]]:
         """The function takes the number of offsets that remain."""
@@ -28,15 +39,40 @@ class Reporter(Protocol):
 
 
 class Migration:
-    def __init__(self, source: Cluster, destination: Destination, inventory: Inventory, reporter: Reporter) -> None:
-        self.source, self.destination, self.reporter = source, destination, reporter
-        self.cluster_id, self.bounds = inventory.cluster_id, inventory.bounds
-        self.plans = {each.name: each for each in inventory.plans}
-        self.problems = {each.name: each.problem for each in inventory.plans if each.problem}
+    def __init__(self, source: Fetcher, destination: Destination, choices: Choices, reporter: Reporter) -> None:
+        self.source, self.destination, self.choices, self.reporter = source, destination, choices, reporter
+        self.stored = StoredState(destination)
         self.records: Counter[str] = Counter()
         self.sizes: Counter[str] = Counter()
+
+    def run(self, step: Callable[[Migration], T]) -> T:
+        """Plans, and returns the result of the step."""
+        self.destination.check_support()
+        for _ in range(PLANS_MAX - 1):
+            try:
+                return self._run_once(step)
+            except TopicChangedError as error:
+                self.reporter.warn(f"{error}; checking all topics again")
+                self.destination.client.pause(PLAN_PAUSE_S)
+        return self._run_once(step)
+
+    def _run_once(self, step: Callable[[Migration], T]) -> T:
+        inventory = take_inventory(self.source, self.destination, self.stored, self.choices)
+        self.cluster_id, self.bounds, self.skipped = inventory.cluster_id, inventory.bounds, inventory.skipped
+        self.plans = {each.name: each for each in inventory.plans}
+        self.problems = {each.name: each.problem for each in inventory.plans if each.problem}
         self.configs: dict[str, TopicConfig] = {}
         """The settings of the unfinished copies."""
+        self.uncopied: Counter[str] = Counter()
+        """The offsets that open transactions have kept from being copied."""
+        try:
+            return step(self)
+        finally:
+            for key, gap in sorted(self.source.gaps.items()):
+                self.reporter.warn(
+                    f"the source serves no record at the offsets {gap.offsets[0]} to {gap.offsets[-1]}, at the end of "
+                    f"the compacted {key}. They were skipped"
+                )
 
     def select(self, *actions: Action) -> list[TopicPlan]:
         return [each for name, each in self.plans.items() if each.action in actions and name not in self.problems]
@@ -44,6 +80,11 @@ class Migration:
     @property
     def copied(self) -> list[TopicPlan]:
         return self.select(Action.CREATE, Action.ADOPT, Action.RESUME)
+
+    @property
+    def moving(self) -> list[TopicPlan]:
+        """The topics that a finish covers."""
+        return [*self.copied, *self.select(Action.UNUSED)]
 
     def partitions_of(self, plans: Collection[TopicPlan]) -> list[TopicPartition]:
         names = {each.name for each in plans}

@@ -34,7 +34,7 @@ _IF_SET: Final = (
 
 
 class TopicConfig(NamedTuple):
-    """A topic's settings, as DescribeConfigs reports them."""
+    """The settings of a topic or group, as DescribeConfigs reports them."""
 
     effective: Mapping[str, str]
     own: Mapping[str, str]
@@ -88,14 +88,28 @@ def _normalize(key: str, text: str) -> str | None:
     return format_value(sorted(value) if isinstance(value, list) else value)
 
 
-class Origin(msgspec.Struct, frozen=True):
-    """The value of the setting that marks a topic as an unfinished copy."""
-
+class SourceId(NamedTuple):
     cluster_id: str
     topic_id: str
     """Empty if the source is older than Kafka 2.8."""
+
+    def is_other_topic(self, other: SourceId) -> bool:
+        return bool(self.topic_id and other.topic_id) and self.topic_id != other.topic_id
+
+
+class Origin(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The value of the marker: the setting that marks a topic as an unfinished copy."""
+
+    cluster_id: str
+    topic_id: str
     complete_ms: int
     """A time up to which the copy is known to have every tombstone of the source."""
+    is_adopting: bool = False
+    """Whether the topic existed before, and may have got a producer's record just before it became read-only."""
+
+    @property
+    def source(self) -> SourceId:
+        return SourceId(self.cluster_id, self.topic_id)
 
     def encode(self) -> str:
         return msgspec.json.encode(self).decode()

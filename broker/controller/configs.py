@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
 
+from broker.controller.copies import check_condition, require_copy, without_migration
 from broker.controller.eligibility import Response, add_min_isr_changes
 from broker.controller.event_queue import Steps
 from broker.controller.view import (
@@ -31,6 +32,7 @@ from config.migration import SOURCE_KEY
 from config.restore_keys import RESTORE_KEYS
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.gateway_status import NORMALIZED_KEYS_KEY
+from protocol.extensions.migration_call import CONDITION_KEY
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
@@ -71,6 +73,10 @@ def incremental_alter_configs(
             _check_resource(key, counts[key])
             check_keys([config.name for config in resource.configs])
             check_values([each.name for each in resource.configs if lacks_value(each.config_operation, each.value)])
+            if is_migration and CONDITION_KEY in operations:
+                check_condition(view.image, key, operations.pop(CONDITION_KEY)[1] or "")
+            elif is_migration and operations.keys() == {SOURCE_KEY} and operations[SOURCE_KEY][1] is not None:
+                require_copy(view.image, key.name)  # The command of 0.9.0 updates a marker, and sends no condition.
             altered = altered_records(view, key, operations)
             records += altered if is_migration else without_migration(altered)
         except ApiError as failure:
@@ -154,13 +160,6 @@ def _replaced_records(
     records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)
-    return records
-
-
-def without_migration(records: list[VersionedRecord]) -> list[VersionedRecord]:
-    """Returns the records, or raises ApiError if they would begin or finish the copy of a topic."""
-    if any(isinstance(record, ConfigRecord) and record.name == SOURCE_KEY for record, _ in records):
-        raise ApiError(ErrorCode.INVALID_CONFIG, f"Only `barnabas migrate topics` sets and removes {SOURCE_KEY}.")
     return records
 
 

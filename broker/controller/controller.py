@@ -487,7 +487,7 @@ _HANDLERS: Final[Mapping[type[Message], Handler]] = {
         is_migration=request_context.is_migration,
     ),
     DeleteTopicsRequest: lambda c, request, request_context: topics.delete_topics(
-        c.view, request, request_context.version, request_context.charge
+        c.view, request, request_context.version, request_context.charge, is_migration=request_context.is_migration
     ),
     CreatePartitionsRequest: lambda c, request, request_context: topics.create_partitions(
         c.view, request, c.random, request_context.charge

@@ -20,7 +20,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from broker.controller.configs import ConfigOperation, set_records, without_migration
+from broker.controller.configs import ConfigOperation, set_records
+from broker.controller.copies import require_copy, without_migration
 from broker.controller.event_queue import Steps
 from broker.controller.placement import ReplicaPlacer, default_directory, replication_error
 from broker.controller.view import (
@@ -362,7 +363,12 @@ class _TopicReference(NamedTuple):
 
 
 def delete_topics(
-    view: ControllerView, request: DeleteTopicsRequest, version: int, charge: Charge = NO_CHARGE
+    view: ControllerView,
+    request: DeleteTopicsRequest,
+    version: int,
+    charge: Charge = NO_CHARGE,
+    *,
+    is_migration: bool = False,
 ) -> Steps[ControllerResult[DeleteTopicsResponse]]:
     if not view.settings.delete_topic_enable:
         # This error code came with version 3.
@@ -389,6 +395,8 @@ def delete_topics(
             _check_deletion(named, counts[named], topic, found)
             assert topic is not None
             result.name, result.topic_id = topic.name, topic.id
+            if is_migration:
+                require_copy(view.image, topic.name)
             charge.take(len(topic.partitions))
         except ApiError as error:
             if topic is not None and found[topic.id] > 1:

@@ -51,7 +51,7 @@ from common.peer_errors import PeerErrorLog
 from config.authorizer import super_users
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
-from protocol.extensions.migration_call import MIGRATION_FEATURE
+from protocol.extensions.migration_call import MIGRATION_FEATURE, MIGRATION_LEVEL
 from protocol.extensions.tags import Tag
 from protocol.extensions.voter_conditions import Conditions
 from protocol.features import VersionRange, supported_features
@@ -262,7 +262,7 @@ class QuorumMember:
         )
         self._scrubber = MetadataScrubber(environment, metadata_log, self.raft, self._replace_snapshot)
         if config.is_controller:
-            features = {**supported_features(), MIGRATION_FEATURE: VersionRange(0, 1)}
+            features = {**supported_features(), MIGRATION_FEATURE: VersionRange(0, MIGRATION_LEVEL)}
             self._registrar = ControllerRegistrar(
                 ControllerIdentity(config.node_id, incarnation, endpoints, features),
                 self.channel,

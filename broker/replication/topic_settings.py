@@ -94,8 +94,12 @@ def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
 def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicSettings:
     """Resolves a topic's settings from its `overrides`, with the node's configuration for all other keys."""
     values = layers.topic_values(overrides)
-    if layers.effective.barnabas_retention_paused or layers.effective.barnabas_read_only or SOURCE_KEY in overrides:
-        values |= {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}
+    paused = {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}
+    if layers.effective.barnabas_retention_paused or layers.effective.barnabas_read_only:
+        values |= paused
+    elif SOURCE_KEY in overrides:
+        # Local retention loses no record, and a tiered copy may be far larger than the disks.
+        values |= paused | {f"local.retention.{unit}": local_retention(values, unit) for unit in ("bytes", "ms")}
     if is_tiered_and_compacted(values):
         # Compaction would remove local tombstones while the records that they delete stay in the store.
         values["cleanup.policy"] = [each for each in as_list(values["cleanup.policy"]) if each != "compact"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Final
 
-from commands.arguments import add_common
+from commands.arguments import add_common, add_yes
 from commands.client.main import run_parsed
 from commands.terminal.stdio import prepare
 
@@ -28,8 +28,21 @@ def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--exclude", action="append", default=[], metavar="PATTERN", help="topics to leave out (repeatable)"
     )
+    parser.add_argument(
+        "--group",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="a group that the source does not list (repeatable)",
+    )
+    parser.add_argument(
+        "--exclude-group", action="append", default=[], metavar="PATTERN", help="groups to leave out (repeatable)"
+    )
+    parser.add_argument(
+        "--again", action="store_true", help="copy topics that were finished and deleted since, as after a rehearsal"
+    )
     steps = parser.add_mutually_exclusive_group()
-    steps.add_argument("--dry-run", action="store_true", help="only list the topics, their settings and the groups")
+    steps.add_argument("--dry-run", action="store_true", help="only list the topics and groups, and what would fail")
     steps.add_argument("--check", action="store_true", help="compare every record; exit with 1 at a difference")
     steps.add_argument("--finish", action="store_true", help="copy the rest and the groups, and allow writes")
     parser.add_argument(
@@ -37,6 +50,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="finish although the source is in use; without --from, allow writes to the copies as they are",
     )
+    add_yes(parser)
     add_common(parser)
     parser.set_defaults(run=_run, parser=parser)
 

@@ -11,10 +11,13 @@ from typing import Final
 
 import msgspec
 
+from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 
 MIGRATION_FEATURE: Final = "barnabas.migration"
 """Brokers and controllers register this feature if they protect unfinished copies."""
+MIGRATION_LEVEL: Final = 2
+"""The feature's highest level. Level 1, of 0.9.0, knows neither `TopicCondition` nor `build_placeholder`."""
 MIGRATION_CLIENT_ID: Final = "__barnabas_migrate"
 """The client id of `barnabas migrate topics` at the destination.
 
@@ -22,7 +25,18 @@ Only releases that know the call advertise the private API to this id. And only 
 setting of an unfinished copy. That prevents accidents; the ACLs still decide who may change a topic.
 """
 COPIES_STATUS_KEY: Final = "barnabas.migration.status"
+CONDITION_KEY: Final = "barnabas.migration.condition"
+"""An entry of IncrementalAlterConfigs from `MIGRATION_CLIENT_ID`, with a `TopicCondition` as JSON. It is not stored."""
+CONDITION_FAILED: Final = ErrorCode.INVALID_UPDATE_VERSION
 ANY_END: Final = -1
+
+
+class TopicCondition(msgspec.Struct, frozen=True):
+    """What must be true of a topic, or the controller refuses the change with `CONDITION_FAILED`."""
+
+    topic_id: Uuid
+    settings: dict[str, str | None] = {}
+    """The topic's own values, or None for a setting that it must lack. The marker must exist, unless it is named."""
 
 
 class CopyAppend(msgspec.Struct, frozen=True):
@@ -60,3 +74,5 @@ class CopyReply(msgspec.Struct, frozen=True):
     """A result for each append, in order. Empty if there are `unsupported_nodes`."""
     unsupported_nodes: list[int] = []
     """The nodes that run Apache Kafka or an older release, and would let producers and retention change a copy."""
+    levels: dict[int, int] = {}
+    """Each node's level of `MIGRATION_FEATURE`. Empty if the responding node has level 1."""

@@ -41,6 +41,7 @@ PREFIX: Final = Struct(">qiibI")
 """Base offset, batch length, leader epoch, magic and CRC: the fields that the CRC does not cover."""
 COVERED: Final = Struct(">hiqqqhii")
 """The batch header's fields that the CRC covers: the attributes and everything after them."""
+_COMMIT_WITHOUT_PRODUCER: Final = EndTransactionMarker(is_commit=True, coordinator_epoch=0)
 
 
 class RecordsBuilder:
@@ -240,13 +241,24 @@ def build_marker_without_producer(
     Every client advances past a marker. Some fail on a batch without records, or never get past a missing offset.
     """
     return build_end_transaction_marker(
-        EndTransactionMarker(is_commit=True, coordinator_epoch=0),
+        _COMMIT_WITHOUT_PRODUCER,
         timestamp=timestamp,
         producer_id=NO_PRODUCER_ID,
         producer_epoch=NO_PRODUCER_EPOCH,
         base_offset=offset,
         partition_leader_epoch=partition_leader_epoch,
     )
+
+
+def build_placeholder(offset: int, *, timestamp: int = NO_TIMESTAMP) -> bytes:
+    """Encodes what a copy of another cluster's log stores at an offset without a record.
+
+    It is a marker without a producer that also lacks the transactional flag. With that flag, Apache Kafka's cleaner
+    fails on the batch, and never compacts the partition again.
+    """
+    record = _marker_record(_COMMIT_WITHOUT_PRODUCER)
+    covered = COVERED.pack(CONTROL_FLAG, 0, timestamp, timestamp, NO_PRODUCER_ID, NO_PRODUCER_EPOCH, NO_SEQUENCE, 1)
+    return seal(offset, NO_PARTITION_LEADER_EPOCH, covered, record) + covered + record
 
 
 @lru_cache(maxsize=256)

@@ -20,7 +20,7 @@ from client.reader import Reader
 from commands.main import main
 from tests.support.virtual_cluster import PORT
 
-_is_in_command = ContextVar("is_in_command", default=False)
+_command_thread = ContextVar("command_thread", default=None)
 """The threads of `Client.map` inherit it."""
 
 
@@ -38,7 +38,7 @@ class _CommandThread(threading.Thread):
         self._outcome = None
 
     def run(self):
-        _is_in_command.set(True)
+        _command_thread.set(self)
         try:
             self._outcome = self._function()
         except BaseException as error:
@@ -107,6 +107,11 @@ class _Poll(list):
         return self
 
 
+def suspend_for(function):
+    """Suspends the calling command until the event loop has awaited `function`, which may run other commands."""
+    return _command_thread.get().call(function)
+
+
 async def run_command(cluster, *words):
     """The command opens no real socket."""
     bootstrap = ",".join(f"{each.host}:{PORT}" for each in cluster.machines)
@@ -121,7 +126,7 @@ async def run_blocking(cluster, function):
     thread, real_monotonic = _CommandThread(function), time.monotonic
 
     def monotonic():
-        return cluster.loop.now if _is_in_command.get() else real_monotonic()
+        return cluster.loop.now if _command_thread.get() else real_monotonic()
 
     def sleep(seconds):
         thread.call(asyncio.sleep, seconds)

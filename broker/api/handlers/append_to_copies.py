@@ -28,6 +28,7 @@ from protocol.extensions.migration_call import (
     CopyResult,
 )
 from protocol.extensions.serialization import to_msgpack
+from protocol.features import DISABLED
 from storage.copied_batches import split_copied
 from storage.log import AppendInfo
 
@@ -44,7 +45,8 @@ async def handle_call(node: NodeServices, encoded: bytes) -> bytes:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"the call is malformed: {error}") from None
     if len(call.appends) > APPENDS_MAX:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"a call may name at most {APPENDS_MAX} partitions")
-    if unsupported := _find_unsupported_nodes(node):
+    levels = _read_levels(node)
+    if unsupported := sorted(node_id for node_id, level in levels.items() if not level):
         return to_msgpack(CopyReply([], unsupported))
     timeout_s = min(max(call.timeout_ms, 0), TIMEOUT_MAX_MS) / 1000
     slicer = TimeSlicer(node.clock)
@@ -58,11 +60,11 @@ async def handle_call(node: NodeServices, encoded: bytes) -> bytes:
             results.append(asyncio.get_running_loop().create_future())
             results[-1].set_result(_describe_failure(error))
         await slicer.pause()
-    return to_msgpack(CopyReply(await asyncio.gather(*results)))
+    return to_msgpack(CopyReply(await asyncio.gather(*results), levels=levels))
 
 
-def _find_unsupported_nodes(node: NodeServices) -> list[int]:
-    """Returns the registered nodes, running or not, that would not protect a copy."""
+def _read_levels(node: NodeServices) -> dict[int, int]:
+    """Returns the level of each registered node, running or not. A node with level 0 would not protect a copy."""
     cluster = node.metadata.image.cluster
     features = {
         **{each.id: {} for each in node.config.controller_quorum_voters},
@@ -70,7 +72,7 @@ def _find_unsupported_nodes(node: NodeServices) -> list[int]:
         # An old metadata.version has no registrations of controllers, and a node's two roles share one release.
         **{each.id: each.supported_features for each in cluster.brokers.values()},
     }
-    return sorted(node_id for node_id, names in features.items() if MIGRATION_FEATURE not in names)
+    return {node_id: each.get(MIGRATION_FEATURE, DISABLED).max for node_id, each in features.items()}
 
 
 class _CopyLeader:

@@ -4,10 +4,14 @@ import pytest
 import yaml
 
 from barnabas.testing import Broker
+from client.client import Client
+from client.errors import UnsupportedApiError
 from commands.cluster_file import access, history
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.document import COMMA_HINT, NOT_EXPANDED, FileError
+from protocol.messages.describe_configs import DescribeConfigsRequest
 from tests.features.apply.support import WITH_ACLS, Target, rows
+from tests.support.manual import blocks
 from tests.support.waiting import wait_until
 
 SCHEMA = """topics: {orders: {value-schema: {text: '"int"', compatibility: BACKWARD}}}"""
@@ -73,6 +77,45 @@ def test_a_tenant_exports_what_it_may_read_and_learns_what_is_left_out(tmp_path)
     }
     for part in ("the settings of the cluster", "the topics secret", "any users", "any acls", "any quotas"):
         assert all(f"left out: {part}. No right to" in text for text in (done.out, done.errors))
+
+
+@pytest.mark.extended
+def test_the_export_of_a_migration_has_the_logins_but_not_the_defaults_of_the_old_cluster(tmp_path, monkeypatch):
+    (line,) = [
+        each
+        for block in blocks("start/migrate-topics", "Steps", "sh")
+        for each in block.splitlines()
+        if "export" in each
+    ]
+    words = "export" + line.partition("old.properties")[2].partition(">")[0]
+    monkeypatch.setenv("SHOP_PASSWORD", "a long secret")
+    with Broker(WITH_ACLS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"}) as broker:
+        target = Target(broker.bootstrap_servers, tmp_path)
+        done = target.apply(
+            "cluster: {config: {log.retention.ms: 5000}}\n"
+            "topics: {orders: {partitions: 2}}\n"
+            "groups: {workers: {config: {share.isolation.level: read_committed}}}\n"
+            "users: {shop: {password-env: SHOP_PASSWORD}}\n"
+            "quotas: {user shop: {producer_byte_rate: 1000}}\n"
+            "acls:\n"  # The permissions that the manual prescribes.
+            "- allow: User:ANONYMOUS read,describe-configs topic *\n"
+            "- allow: User:ANONYMOUS describe,describe-configs group *\n"
+            "- allow: User:ANONYMOUS describe,describe-configs cluster\n"
+        )
+        assert done.code == 0, done.errors
+        wait_until(lambda: len(target.commands.text("acl list").splitlines()) > 5, "the ACLs apply")
+        exported = target.commands.text(words)
+        assert yaml.safe_load(exported).keys() == {"groups", "users", "acls", "quotas"} and "left out" not in exported
+
+        def ask_without_describe_configs(client, address, request, *others):
+            if isinstance(request, DescribeConfigsRequest):
+                raise UnsupportedApiError("it does not serve DescribeConfigs")
+            return ask_at(client, address, request, *others)
+
+        ask_at = Client.ask_at
+        monkeypatch.setattr(Client, "ask_at", ask_without_describe_configs)
+        for line in (words, "export --no-schemas --allow-partial"):
+            assert yaml.safe_load(target.commands.text(line)).keys() == {"users", "acls", "quotas"}
 
 
 def test_an_unknown_registry_fails_the_export_only_if_the_cluster_has_schemas(target):

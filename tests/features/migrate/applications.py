@@ -4,10 +4,13 @@ from contextlib import closing
 
 from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 
+from tests.faults.client_events.application import Application
+from tests.faults.client_events.libraries import LIBRARIES
 from tests.support.librdkafka import group_consumer, producer
-from tests.support.waiting import DEADLINE_S, Deadline
+from tests.support.waiting import DEADLINE_S, Deadline, wait_until
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+SLOW_S = 300
 
 
 def write_transactions(bootstrap, topic, name, *, partitions=1, count=20, codec="lz4"):
@@ -54,3 +57,19 @@ def read_commits(bootstrap, group, topic, partitions=1):
     with closing(group_consumer(bootstrap, group)) as consumer:
         found = consumer.committed([TopicPartition(topic, number) for number in range(partitions)], DEADLINE_S)
     return [(each.offset, each.metadata, each.leader_epoch) for each in found]
+
+
+def read_with_all_libraries(folder, bootstrap, topics, expected):
+    for library in LIBRARIES:
+        application = Application(library)
+        application.topics = topics
+        application.start(bootstrap, folder)
+        try:
+            wait_until(
+                lambda each=application: expected <= each.read or each.ended, f"{library.name} has read all", SLOW_S
+            )
+            assert not application.ended, application.log_file.read_text()[-2000:]
+            # kafka-go delivers every marker, on Apache Kafka too.
+            assert application.read - expected <= ({"\0" * 6} if library.name == "kafka-go" else set()), library.name
+        finally:
+            application.kill()

@@ -1,27 +1,37 @@
 """Copies between two real nodes, and what the destination's other features make of a copy."""
 
 import json
+import subprocess
+import threading
 
 import pytest
 import yaml
 
 from admin.migration import activity
+from client import groups
 from client.addresses import parse_addresses
 from client.client import Client
+from client.errors import RefusedError
+from client.settings import Settings
 from client.share_consumer import ShareConsumer
 from client.share_groups import alter_start_offsets
+from commands.connecting.target import Target
 from config.migration import SOURCE_KEY
+from gateway.console.serving import console_of
 from protocol.ids import TopicPartition
+from protocol.internal_topics import MIGRATIONS_TOPIC
 from protocol.records.batch import iter_batches
 from tests.features.migrate.applications import CODECS, commit, read_commits, read_details, write_transactions
+from tests.support.asgi import ask
 from tests.support.compacted_logs import QUICK_CLEANER, segments_of
 from tests.support.kafka_commands import Commands
+from tests.support.launcher import BARNABAS
 from tests.support.librdkafka import create_topic, produce
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
 from tests.support.releases import PREVIOUS_RELEASE, build_checkout
 from tests.support.tiering import QUICK_TIERING, wait_until_remote
-from tests.support.waiting import wait_until
+from tests.support.waiting import DEADLINE_S, wait_until
 
 pytestmark = pytest.mark.extended
 
@@ -58,12 +68,15 @@ def test_a_topic_moves_with_its_groups(old, new):
     commit(old.bootstrap, "billing", "orders", [15, 40])
     (plan,) = migrate(old, new, "orders --dry-run")
     assert (plan["action"], plan["left_out"]) == ("create", ["segment.ms=999999"])
+    assert plan["bytes"] == sum(each.stat().st_size for each in old.data.glob("orders-*/*.log"))
     assert plan["settings"]["retention.ms"] == "3600000000" and "orders" not in commands.text("topic list")
 
     assert migrate(old, new, "orders")[0]["records"] == 194
     assert read_details(new.bootstrap, "orders", 2) == read_details(old.bootstrap, "orders", 2)
     assert "an unfinished copy" in commands.refusal("produce orders early")
-    assert SOURCE_KEY not in yaml.safe_load(commands.text("export --no-schemas"))["topics"]["orders"]["config"]
+    exported = yaml.safe_load(commands.text("export --no-schemas"))["topics"]
+    assert SOURCE_KEY not in exported["orders"]["config"]
+    assert MIGRATIONS_TOPIC in commands.text("topic list") and MIGRATIONS_TOPIC not in exported
     findings = {each["kind"]: each["severity"] for each in commands.rows("doctor")}
     assert findings["copy-unfinished"] == "note"
 
@@ -117,7 +130,11 @@ def test_markers_are_tiered_and_skipped_by_a_queue(old, new):
         alter_start_offsets(client, "workers", {TopicPartition("jobs", 0): 30})
     tiered = "-c remote.storage.enable=true -c local.retention.ms=1 -c internal.segment.bytes=1500"
     Commands(new.bootstrap).text(f"topic create jobs {tiered}")
+    Commands(old.bootstrap).text("config set group workers share.isolation.level=read_committed")
+    migrate(old, new, "jobs")
+    wait_until_remote(new.bootstrap, "jobs", 82)
     migrate(old, new, "jobs --finish")
+    assert "read_committed" in Commands(new.bootstrap).text("config get group workers")
     expected = read_details(old.bootstrap, "jobs")
     with Client(parse_addresses(new.bootstrap)) as client:
         worker, offsets = ShareConsumer(client, "workers", ["jobs"]), []
@@ -132,7 +149,6 @@ def test_markers_are_tiered_and_skipped_by_a_queue(old, new):
         wait_until(has_all, "the queue has delivered the last job")
         worker.close()
     assert offsets == [each[1] for each in expected[30:]]
-    wait_until_remote(new.bootstrap, "jobs", 82)
     assert read_details(new.bootstrap, "jobs") == expected
 
 
@@ -144,11 +160,13 @@ def test_a_mistake_gets_a_clear_error_before_anything_is_created(old, new, tmp_p
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="
         'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";\n'
     )
+    (tmp_path / "iam").write_text("security.protocol=SASL_SSL\nsasl.mechanism=AWS_MSK_IAM\n")
     nowhere = f"127.0.0.1:{free_ports(1)[0]}"
     for words, message in {
         f"clicks --from {nowhere} --from-config {tmp_path}/quick": f"Cannot read the source {nowhere}",
         f"clicks --from {old.bootstrap} --from-config {tmp_path}/login": f"Cannot read the source {old.bootstrap}",
         f"clicks --from {old.bootstrap} --from-config {tmp_path}/missing": "missing",
+        f"clicks --from {nowhere} --from-config {tmp_path}/iam": "sasl.oauthbearer.token.endpoint.url=file:",
         f"clicks clicsk --from {old.bootstrap}": "did you mean clicks",
         f"clicks x* --from {old.bootstrap}": "No topic matches x*",
         f"clicks --from {new.bootstrap}": "The source is the destination itself",
@@ -157,23 +175,86 @@ def test_a_mistake_gets_a_clear_error_before_anything_is_created(old, new, tmp_p
     assert "clicks" not in commands.text("topic list")
 
 
+def test_an_error_of_the_source_does_not_name_the_settings_of_the_destination(new, tmp_path, monkeypatch):
+    monkeypatch.setattr(Target, "explain", lambda self, is_unreachable: "The command used the profile new.")
+    commands = Commands(new.bootstrap)
+    assert "the profile new" in commands.refusal("migrate topics none --finish --force")
+    for name in ("missing", "quick"):
+        (tmp_path / "quick").write_text("default.api.timeout.ms=300\n")
+        errors = commands.refusal(
+            f"migrate topics a --from 127.0.0.1:{free_ports(1)[0]} --from-config {tmp_path / name}"
+        )
+        assert "Cannot read the source" in errors and "the profile new" not in errors
+
+
+def test_a_group_with_more_offsets_than_one_commit_holds_moves(old, new):
+    create_topic(old.bootstrap, "wide", 300)
+    offsets = {TopicPartition("wide", number): 0 for number in range(300)}
+    notes = {key: f"{key.partition:4000}" for key in offsets}
+    with Client(parse_addresses(old.bootstrap)) as client:
+        groups.commit(client, "sink", offsets, metadata=notes)
+        with pytest.raises(RefusedError, match=r"Only 255 of the 300 .* \(wide-0 to wide-199, wide-201 to wide-255\)"):
+            groups.commit(client, "partial", offsets, metadata=notes | {TopicPartition("wide", 200): "x" * 4097})
+        assert len(groups.committed(client, "partial")) == 255
+    migrate(old, new, "wide --finish --exclude-group partial")
+    with Client(parse_addresses(new.bootstrap)) as client:
+        assert {key: each.metadata for key, each in groups.committed(client, "sink").items()} == notes
+
+
+def test_the_console_offers_no_writes_to_an_unfinished_copy(old, new, monkeypatch):
+    monkeypatch.setattr("gateway.console.poller.WATCHED_S", 0.0)
+    create_topic(old.bootstrap, "views")
+    produce(old.bootstrap, "views", [b"a"])
+    before = set(threading.enumerate())
+    for words, is_offered in (("views", False), ("views --finish", True)):
+        migrate(old, new, words)
+        console = console_of(parse_addresses(new.bootstrap), Settings())
+        page = ask(console, "/topics/views").text
+        assert [f"/topics/views/{each}" in page for each in ("produce", "empty", "delete")] == [is_offered] * 2 + [True]
+        assert ("unfinished copy" in page) != is_offered
+    pollers = [each for each in threading.enumerate() if each not in before and each.name == "cluster-poller"]
+    # A poller that is still running would use the virtual network of a later test.
+    wait_until(lambda: not any(each.is_alive() for each in pollers), "the console has stopped polling")
+
+
 @pytest.mark.long
 def test_the_previous_release_is_no_destination_but_opens_a_finished_copy(old, tmp_path):
     create_topic(old.bootstrap, "history")
     write_transactions(old.bootstrap, "history", "a")
+    commit(old.bootstrap, "archive", "history", [3])
     node = BarnabasNode(tmp_path)
     current, node.checkout = node.checkout, build_checkout(PREVIOUS_RELEASE)
     previous = node.checkout
     try:
-        refusal = Commands(node.start().bootstrap).refusal(f"migrate topics history --from {old.bootstrap}")
-        assert "runs Apache Kafka or an older release" in refusal
+        commands = Commands(node.start().bootstrap)
+        assert "runs an older release" in commands.refusal(f"migrate topics history --from {old.bootstrap}")
+        assert commands.rows("topic list") == []
         node.checkout = current
         node.restart()
         migrate(old, node, "history --finish")
         node.checkout = previous
-        node.restart()
+        node.kill()  # The previous release recovers the log, with its placeholders.
+        node.start()
         assert read_details(node.bootstrap, "history") == read_details(old.bootstrap, "history")
         produce(node.bootstrap, "history", [b"more"])
-        assert not [json.dumps(each) for each in Commands(node.bootstrap).rows("doctor") if each["severity"] != "note"]
+        assert not [json.dumps(each) for each in commands.rows("doctor") if each["severity"] != "note"]
+        node.checkout = current
+        node.restart()
+        assert migrate(old, node, "history --check")[0]["state"] == "equal"
     finally:
         node.kill()
+
+
+@pytest.mark.long
+def test_the_command_of_the_previous_release_still_copies_and_finishes(old, new):
+    for name in ("older.created", "older.adopted"):
+        create_topic(old.bootstrap, name, 1, {"cleanup.policy": "compact"})
+        write_transactions(old.bootstrap, name, "a")
+    create_topic(new.bootstrap, "older.adopted")
+    line = [*BARNABAS, "migrate", "topics", "older.*", "--from", old.bootstrap, "-b", new.bootstrap]
+    for options in ([], ["--finish", "--force"]):
+        subprocess.run([*line, *options], cwd=build_checkout(PREVIOUS_RELEASE), check=True, timeout=DEADLINE_S)
+    assert [each["state"] for each in migrate(old, new, "older.*")] == ["left alone"] * 2
+    for name in ("older.created", "older.adopted"):
+        assert read_details(new.bootstrap, name) == read_details(old.bootstrap, name)
+        produce(new.bootstrap, name, [b"more"])

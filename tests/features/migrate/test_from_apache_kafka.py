@@ -16,9 +16,16 @@ import pytest
 
 from commands.connecting.connection import read_properties
 from commands.setup.services import PROGRAM
-from tests.faults.client_events.application import Application
+from protocol.internal_topics import MIGRATIONS_TOPIC
 from tests.faults.client_events.libraries import LIBRARIES
-from tests.features.migrate.applications import CODECS, commit, read_details, write_transactions
+from tests.features.migrate.applications import (
+    CODECS,
+    SLOW_S,
+    commit,
+    read_details,
+    read_with_all_libraries,
+    write_transactions,
+)
 from tests.features.setup.nodes import folder_nodes, kill_services
 from tests.kafka.ecosystem.checks import check_counts
 from tests.kafka.ecosystem.program import Program
@@ -39,7 +46,6 @@ PAGE = "start/migrate-topics"
 FAR_START = 5_000_000_000
 TOPICS = {"orders": 2, "table": 1, "stamped": 1, "far": 1, "bulk": 3}
 READ_BY_ALL = "orders", "far"
-SLOW_S = 300
 
 
 class OpenNode(BarnabasNode):
@@ -173,22 +179,6 @@ def bring_back_deleted_topic(node, backup, topic):
         rescue.kill()
 
 
-def read_with_all_libraries(folder, bootstrap, expected):
-    for library in LIBRARIES:
-        application = Application(library)
-        application.topics = READ_BY_ALL
-        application.start(bootstrap, folder)
-        try:
-            wait_until(
-                lambda each=application: expected <= each.read or each.ended, f"{library.name} has read all", SLOW_S
-            )
-            assert not application.ended, application.log_file.read_text()[-2000:]
-            # kafka-go delivers every marker, on Apache Kafka too.
-            assert application.read - expected <= ({"\0" * 6} if library.name == "kafka-go" else set()), library.name
-        finally:
-            application.kill()
-
-
 def test_a_running_system_moves_with_equal_offsets(tmp_path):
     with ExitStack() as stack:
         system = System(tmp_path, stack)
@@ -295,5 +285,6 @@ def test_a_running_system_moves_with_equal_offsets(tmp_path):
         stack.callback(restored.kill)
         restored.start()
         assert {topic: read_details(restored.bootstrap, topic, count) for topic, count in TOPICS.items()} == after
+        assert b"topic/orders" in [each[3] for each in read_details(restored.bootstrap, MIGRATIONS_TOPIC)]
         values = {each[4].decode() for topic in READ_BY_ALL for each in after[topic]}
-        read_with_all_libraries(tmp_path, restored.bootstrap, values)
+        read_with_all_libraries(tmp_path, restored.bootstrap, READ_BY_ALL, values)

@@ -37,6 +37,19 @@ def test_the_finished_copy_has_its_records_and_groups(nodes):
     produce(destination.bootstrap, FINISHED, [b"now"])
 
 
+def test_runs_leave_the_finished_copy_alone_and_the_check_cannot_tell(nodes, monkeypatch):
+    monkeypatch.setattr(activity, "QUIET_S", 0.0)
+    source, destination = nodes
+    commands, before = Commands(destination.bootstrap), read_details(destination.bootstrap, FINISHED)
+    for step, state in (("", "read-only"), ("--again", "read-only"), ("--finish", "writable")):
+        rows = commands.rows(f"migrate topics * --from {source.bootstrap} {step}")
+        assert {each["topic"]: each["state"] for each in rows} == {FINISHED: "left alone", UNFINISHED: state}
+    assert "cannot tell" in commands.refusal(f"migrate topics {FINISHED} --from {source.bootstrap} --check")
+    assert commands.rows(f"migrate topics {UNFINISHED} --from {source.bootstrap} --check")[0]["state"] == "equal"
+    assert read_details(destination.bootstrap, FINISHED) == before
+    produce(destination.bootstrap, FINISHED, [b"now"])
+
+
 def test_the_unfinished_copy_is_read_only_until_it_is_finished(nodes, monkeypatch):
     monkeypatch.setattr(activity, "QUIET_S", 0.0)
     source, destination = nodes

@@ -52,6 +52,20 @@ def test_the_markers_for_a_large_aborted_batch_come_in_limited_chunks():
     assert copy(100, aborted, aborted=[(0, 7)]).end_offset == 1000
 
 
+def test_a_tombstone_does_not_keep_the_deadline_of_the_source():
+    tombstone = Record(0, 1000, b"k", None)
+    (copied,) = iter_batches(copy(0, build_batch([tombstone], delete_horizon_ms=5000), is_compacted=True).batches)
+    assert copied.delete_horizon_ms is None and list(copied.records()) == [tombstone]
+
+
+def test_a_leader_accepts_the_placeholders_of_this_release_and_of_the_previous():
+    (run,) = split_copied(skip_to(0, 1).batches + build_marker_without_producer(1), 0, 0, 1 << 20)
+    assert [(each.is_control, each.is_transactional) for each in iter_batches(run.batches)] == [
+        (True, False),
+        (True, True),
+    ]
+
+
 def test_old_formats_are_converted():
     (converted,) = iter_batches(copy(3, message(3, b"k", b"v", timestamp=55)).batches)
     assert converted.magic == 2 and list(converted.records()) == [Record(3, 55, b"k", b"v")]

@@ -3,12 +3,23 @@
 import random
 from unittest.mock import patch
 
+from client.addresses import Address
+from client.any_group import find_group, positions_of
 from client.client import Client
+from client.groups import CLASSIC
 from protocol.ids import TopicPartition
+from protocol.messages.produce import ProduceResponse
 from protocol.records.batch import iter_batches
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
 from tests.faults.simulation.power_cluster import DURABLE, PowerCluster
-from tests.support.virtual_commands import run_command
+from tests.support.virtual_cluster import PORT
+from tests.support.virtual_commands import run_blocking, run_command, suspend_for
+from tests.unit.broker.mini_node import produce_request
 from tests.unit.commands.migration.random_source import HOST, RandomSource
+
+ASK_AT = Client.ask_at
+ORDERS = TopicPartition("orders", 0)
 
 
 class KilledError(BaseException):
@@ -22,16 +33,21 @@ class MigrationCluster(PowerCluster):
         self.source = RandomSource(random.Random(seed), self.clock.wall_ms)
         self.loop.steps_max = 20_000_000
 
-    async def migrate(self, *options, patterns=("*",), killed_after=None):
-        """Returns None if the command is killed, which happens after that many responses of the destination."""
-        ask_at, count = Client.ask_at, 0
+    async def migrate(self, *options, patterns=("*",), killed_after=None, meanwhile=None):
+        """Returns None if the command is killed, which happens after that many responses of the destination.
+
+        `meanwhile` is (a number of responses, a coroutine function): the command is suspended while that runs.
+        """
+        count = 0
 
         def ask_unless_killed(*arguments, **named):
             nonlocal count
             if count == killed_after:
                 raise KilledError
             count += 1
-            return ask_at(*arguments, **named)
+            if meanwhile is not None and count - 1 == meanwhile[0]:
+                suspend_for(meanwhile[1])
+            return ASK_AT(*arguments, **named)
 
         with (
             patch("commands.migration.command.open_client", self.source.new_client),
@@ -53,6 +69,21 @@ class MigrationCluster(PowerCluster):
         done = await self.migrate(*options, **named)
         assert done.code == 1, done
         return done.stderr
+
+    async def command(self, *words):
+        done = await run_command(self, *words)
+        assert done.code == 0, done
+        return done.rows
+
+    async def read_offsets(self, group):
+        """Returns the group's offsets, or a queue's start offsets."""
+
+        def read():
+            with Client([Address(self.machines[0].host, PORT)]) as client:
+                found = find_group(client, group) if group else None
+                return positions_of(client, group, CLASSIC if found is None else found.type)
+
+        return {key: each.offset for key, each in (await run_blocking(self, read)).items()}
 
     def settings_of(self, topic):
         return self.controller.node.quorum.cache.image.configs.of_topic(topic)
@@ -83,6 +114,24 @@ class MigrationCluster(PowerCluster):
                 for batch in batches:
                     assert all(each.timestamp <= batch.max_timestamp for each in batch.records()), where
                 assert log.missing is None and not log.needs_repair, where
+
+
+def fill(cluster, log, count=30, age_ms=0):
+    for number in range(count):
+        log.write(cluster.clock.wall_ms() - age_ms, pairs=[(b"k%d" % log.end, b"v%d" % number)])
+    return log
+
+
+def add_orders(cluster, age_ms=0, **settings):
+    return fill(cluster, cluster.source.add("orders", **settings)[0], age_ms=age_ms)
+
+
+async def write_key(cluster, topic):
+    """Writes a record that a compacted topic accepts too, as an application that has moved."""
+    batch = build_batch([Record(0, cluster.clock.wall_ms(), b"own", b"new")])
+    writer = await cluster.connect(cluster.nodes[cluster.partition(topic, 0).leader])
+    response = await writer.ask(produce_request({(topic, 0): batch}), 9, ProduceResponse)
+    assert not response.responses[0].partition_responses[0].error_code
 
 
 def read_batches(log):

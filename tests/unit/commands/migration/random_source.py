@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 from client.addresses import Address
 from client.client import Client
+from client.configs import GROUP
 from client.errors import UnreachableError, UnsupportedApiError
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -137,6 +138,15 @@ class RandomSource:
         self.topics = {}
         self.groups = {}
         self.members = set()
+        self.group_settings = {}
+        """None stands for settings that the login may not read."""
+        self.denied_groups = set()
+        self.metadata = "note"
+        self.lists_idle_groups = True
+        self.is_served = lambda batch: True
+        self.serves_fetch = lambda wanted: True
+        self.throttle_ms = 0
+        self.batches_per_fetch = (1, 5, 1000)
         self.is_busy = False
         self.failure_rate = 0.0
         self.on_request = lambda request: None
@@ -207,16 +217,29 @@ class RandomSource:
         return kind(brokers=brokers, cluster_id="source", controller_id=1, topics=[*map(describe, names)])
 
     def _DescribeConfigs(self, broker, request, kind):
-        def describe(name):
-            settings = self.topics[name].settings
+        def describe(resource_type, name):
+            is_group = resource_type == GROUP
+            settings = self.group_settings.get(name, {}) if is_group else self.topics[name].settings
+            make = kind.DescribeConfigsResourceResult
             entries = [
-                kind.DescribeConfigsResourceResult(name=key, value=value, config_source=1 if "confluent" in key else 4)
+                make(name=key, value=value, config_source=8 if is_group else 1 if "confluent" in key else 4)
                 for key, value in (settings or {}).items()
             ]
-            code = ErrorCode.TOPIC_AUTHORIZATION_FAILED if settings is None else 0
-            return kind.DescribeConfigsResult(error_code=code, resource_type=2, resource_name=name, configs=entries)
+            code = ErrorCode.GROUP_AUTHORIZATION_FAILED if is_group else ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            return kind.DescribeConfigsResult(
+                error_code=code * (settings is None), resource_type=resource_type, resource_name=name, configs=entries
+            )
 
-        return kind(results=[describe(each.resource_name) for each in request.resources])
+        return kind(results=[describe(each.resource_type, each.resource_name) for each in request.resources])
+
+    def _DescribeLogDirs(self, broker, request, kind):
+        def describe(name):
+            sizes = [sum(len(each.encode()) for each in log.batches) for log in self.topics[name].logs]
+            make = kind.DescribeLogDirsPartition
+            partitions = [make(partition_index=number, partition_size=size) for number, size in enumerate(sizes)]
+            return kind.DescribeLogDirsTopic(name=name, partitions=partitions)
+
+        return kind(results=[kind.DescribeLogDirsResult(topics=[describe(each.topic) for each in request.topics])])
 
     def _ListOffsets(self, broker, request, kind):
         def look_up(name, wanted):
@@ -224,6 +247,8 @@ class RandomSource:
             log = self.topics[name].logs[wanted.partition_index] if name in self.topics else None
             if log is None or log.leader != broker:
                 found.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
+            elif wanted.timestamp >= 0:
+                found.offset = next((each.offset for each in log.committed() if each.timestamp >= wanted.timestamp), -1)
             else:
                 found.offset = {-2: log.start, -1: log.stable_end if request.isolation_level else log.end}[
                     wanted.timestamp
@@ -242,15 +267,19 @@ class RandomSource:
 
         def read(name, wanted):
             nonlocal has_records
-            log, offset = self.topics[name].logs[wanted.partition], wanted.fetch_offset
             found = kind.PartitionData(partition_index=wanted.partition, records=b"")
+            if name not in self.topics:
+                found.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                return found
+            log, offset = self.topics[name].logs[wanted.partition], wanted.fetch_offset
+            found.last_stable_offset = log.stable_end
             if log.leader != broker:
                 found.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
             elif not log.start <= offset <= log.end:
                 found.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
-            elif not is_throttled:
-                batches = [each for each in log.batches if offset < each.end <= log.stable_end]
-                encoded = [each.encode() for each in batches[: self.rng.choice((1, 5, 1000))]]
+            elif not is_throttled and self.serves_fetch(wanted):
+                batches = [each for each in log.batches if offset < each.end <= log.stable_end and self.is_served(each)]
+                encoded = [each.encode() for each in batches[: self.rng.choice(self.batches_per_fetch)]]
                 size = self.rng.choice((200, 5000, wanted.partition_max_bytes))
                 found.records = b"".join(encoded)[: max(size, 0 if has_records or not encoded else len(encoded[0]))]
                 has_records |= bool(encoded)
@@ -263,11 +292,15 @@ class RandomSource:
 
         make = kind.FetchableTopicResponse
         return kind(
-            responses=[make(topic=t.topic, partitions=[read(t.topic, p) for p in t.partitions]) for t in request.topics]
+            responses=[
+                make(topic=t.topic, partitions=[read(t.topic, p) for p in t.partitions]) for t in request.topics
+            ],
+            throttle_time_ms=self.throttle_ms,
         )
 
     def _ListGroups(self, broker, request, kind):
-        return kind(groups=[kind.ListedGroup(group_id=name, protocol_type="consumer") for name in self.groups])
+        listed = [name for name in self.groups if self.lists_idle_groups or name in self.members]
+        return kind(groups=[kind.ListedGroup(group_id=name, protocol_type="consumer") for name in listed])
 
     def _FindCoordinator(self, broker, request, kind):
         return kind(node_id=1, host=HOST, port=1)
@@ -280,10 +313,17 @@ class RandomSource:
     def _OffsetFetch(self, broker, request, kind):
         def describe(partition: TopicPartition, offset):
             entry = kind.OffsetFetchResponsePartition(
-                partition_index=partition.partition, committed_offset=offset, committed_leader_epoch=77, metadata="note"
+                partition_index=partition.partition,
+                committed_offset=offset,
+                committed_leader_epoch=77,
+                metadata=self.metadata,
             )
             return kind.OffsetFetchResponseTopic(name=partition.topic, partitions=[entry])
 
+        if request.group_id in self.denied_groups:
+            return kind(error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)
+        if request.group_id not in self.groups:
+            return kind(error_code=ErrorCode.GROUP_ID_NOT_FOUND)
         return kind(topics=[describe(*each) for each in self.groups[request.group_id].items()])
 
 

@@ -6,11 +6,9 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from common.times import time_text
 from config.migration import SOURCE_KEY
 from protocol.errors import ErrorCode
 from protocol.extensions.migration_call import CopyAppend
-from protocol.ids import TopicPartition
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from protocol.messages.fetch import FetchRequest
@@ -20,24 +18,15 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from tests.support.virtual_commands import run_command
 from tests.unit.broker.mini_node import produce_request
-from tests.unit.commands.migration.migration_cluster import KilledError, MigrationCluster, latest_values, read_records
-
-ORDERS = TopicPartition("orders", 0)
-
-
-@pytest.fixture
-def cluster():
-    return MigrationCluster()
-
-
-def fill(cluster, log, count=30, age_ms=0):
-    for number in range(count):
-        log.write(cluster.clock.wall_ms() - age_ms, pairs=[(b"k%d" % log.end, b"v%d" % number)])
-    return log
-
-
-def add_orders(cluster, age_ms=0, **settings):
-    return fill(cluster, cluster.source.add("orders", **settings)[0], age_ms=age_ms)
+from tests.unit.commands.migration.migration_cluster import (
+    ORDERS,
+    KilledError,
+    MigrationCluster,
+    add_orders,
+    fill,
+    latest_values,
+    read_records,
+)
 
 
 def test_nothing_but_the_command_changes_an_unfinished_copy(cluster):
@@ -72,7 +61,9 @@ def test_nothing_but_the_command_changes_an_unfinished_copy(cluster):
         cluster.assert_copied("orders")
         warning = "retention may delete records of orders that group billing has not read"
         assert warning in (await cluster.succeed("--dry-run")).stderr
-        errors = (await cluster.succeed("--finish")).stderr
+        errors = await cluster.fail("--finish")
+        assert warning in errors and "confirm with --yes" in errors and SOURCE_KEY in cluster.settings_of("orders")
+        errors = (await cluster.succeed("--finish", "--yes")).stderr
         assert warning in errors and "orders has retention.ms=50000 instead of 60000" in errors
         await cluster.until(lambda: cluster.leader_log("orders").log_start_offset == log.end)
         assert await cluster.produce("orders") == ErrorCode.NONE
@@ -182,16 +173,14 @@ def test_the_check_finds_every_kind_of_difference(cluster, policy):
         log.batches[3].records = [original]
         fill(cluster, log, 2)
         assert (await cluster.succeed("--check")).rows == [
-            {"topic": "orders", "partitions": 1, "records": 30, "uncopied_offsets": 2, "state": "equal"}
+            {"topic": "orders", "partitions": 1, "records": 30, "uncopied_offsets": 2, "state": "behind"}
         ]
         await cluster.succeed("--finish")
-        await cluster.succeed("--check")
+        assert (await cluster.succeed("--check")).rows[0]["state"] == "equal"
+        log.batches[3].records = [replace(original, value=b"x")]
+        assert "the records at offset 3 differ" in await cluster.fail("--check")
         fill(cluster, log, 1)
-        assert "the source has the offsets 32 to 32 too" in await cluster.fail("--check")
-        await cluster.configure(2, "orders", {"cleanup.policy": "delete"})
-        await asyncio.sleep(1)
-        assert await cluster.produce("orders") == ErrorCode.NONE
-        assert "the records at offset 32 differ" in await cluster.fail("--check")
+        assert "the source has got the offsets 32 to 32 of orders-0" in await cluster.fail("--check")
 
     cluster.run(test)
 
@@ -244,13 +233,14 @@ def test_the_finish_names_what_still_uses_the_source(cluster):
     cluster.run(test)
 
 
-def test_an_older_node_is_refused_even_while_it_is_down():
+@pytest.mark.parametrize(("name", "value"), [("MIGRATION_FEATURE", "another.feature"), ("MIGRATION_LEVEL", 1)])
+def test_an_older_node_is_refused_even_while_it_is_down(name, value):
     cluster = MigrationCluster(3)
 
     async def test():
         add_orders(cluster)
         await cluster.stop(cluster.nodes[3])
-        with patch("broker.node.node.MIGRATION_FEATURE", "another.feature"):
+        with patch(f"broker.node.node.{name}", value):
             await cluster.boot(3)
         await cluster.stop(cluster.nodes[3])
         assert "Node 3 runs Apache Kafka or an older release" in await cluster.fail()
@@ -279,8 +269,10 @@ def test_late_records_are_not_called_equal_once_their_offsets_are_gone_here(clus
             )
         )
         done = await cluster.migrate("--check")
-        assert (done.code, done.rows[0]["state"]) == (0, "unverified") and "no difference" not in done.stderr
-        assert time_text(log.history[30].timestamp) in done.stderr
+        assert (done.code, done.rows[0]["state"]) == (
+            1,
+            "differs",
+        ) and f"the offsets 30 to {log.end - 1}" in done.stderr
 
     cluster.run(test)
 
@@ -293,7 +285,7 @@ def test_records_that_only_the_copy_will_keep_are_named_and_stay(cluster, policy
         assert (await run_command(cluster, "topic", "trim", "orders", "--before", "10", "--yes")).code == 1
         log.expire(20)
         for step in ("--dry-run", "--finish"):
-            assert ("orders-0 before offset 20" in (await cluster.succeed(step)).stderr) == (not age_ms)
+            assert ("orders-0 before offset 20" in (await cluster.succeed(step, "--yes")).stderr) == (not age_ms)
         assert age_ms or cluster.leader_log("orders").log_start_offset == 0
 
     cluster.run(test)
@@ -318,7 +310,7 @@ def test_a_finished_topic_without_records_stays_writable(cluster):
         await cluster.succeed("--finish")
         await cluster.succeed()
         fill(cluster, log, 1)
-        assert "may be a finished copy" in await cluster.fail()
+        assert "the source has got the offsets 0 to 0" in await cluster.fail()
         assert await cluster.produce("orders") == ErrorCode.NONE
 
     cluster.run(test)
