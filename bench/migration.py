@@ -111,11 +111,11 @@ def count_records(client: Client) -> int:
     return sum(each.offset for each in list_offsets(client, dict.fromkeys(leaders(client, [TOPIC]), LATEST)).values())
 
 
-def measure(command: Sequence[str], node: BarnabasNode, count: int) -> Result:
+def measure(command: Sequence[str], node: BarnabasNode, count: int, checkout: Path = ROOT) -> Result:
     node_cpu_s, began_s, first_s = tree_cpu_s([node.pid]), time.monotonic(), 0.0
     with (
         Client(parse_addresses(node.bootstrap)) as client,
-        subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as copier,
+        subprocess.Popen(command, cwd=checkout, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as copier,
         ThreadPoolExecutor(1) as pool,
     ):
         process, peak = psutil.Process(copier.pid), pool.submit(watch_memory, copier.pid)
