@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from client.client import ANYONE, CONTROLLER, Client
 from client.errors import DENIED, ClientError, RefusedError, check
+from common.digits import is_digits
 from protocol.errors import ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 
@@ -196,6 +197,6 @@ def _owner(resource: Resource, otherwise: int) -> int:
     """
     if resource.type not in (BROKER, BROKER_LOGGER) or not resource.name:
         return otherwise
-    if not resource.name.isascii() or not resource.name.isdigit():
+    if not resource.name.isascii() or not is_digits(resource.name):
         raise ClientError(f"The name of a broker must be its id, not {resource.name}")
     return int(resource.name)
