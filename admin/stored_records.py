@@ -27,6 +27,7 @@ from protocol.records.record import Record
 READ_TIMEOUT_S: Final = 3.0
 PARTITIONS_READ: Final = 3
 OFFSETS_READ: Final = 20
+BYTES_READ_MAX: Final = 8 << 20
 CERTAIN_RECORDS: Final = 5
 """How many records must have a schema, without exception, to show that a topic's records need one."""
 CERTAIN_ODDS: Final = 1_000_000
@@ -99,10 +100,13 @@ def read_sample(client: Client, topic: str, place: int = LATEST) -> Sample:
         starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
         window = slice(OFFSETS_READ) if place == EARLIEST else slice(-OFFSETS_READ, None)
         filled = [each for each in partitions if starts[each] < ends[each]][:PARTITIONS_READ]
-        config = FetchConfig(max_wait_ms=20, partition_bytes=64 << 10, prefetches=False)
+        config = FetchConfig(max_wait_ms=20, partition_bytes=256 << 10, prefetches=False)
         with RangeReader(client, config, READ_TIMEOUT_S) as reader:
-            for part in reader.read_first_parts({each: range(starts[each], ends[each])[window] for each in filled}):
+            size = 0
+            for part in reader.read({each: range(starts[each], ends[each])[window] for each in filled}):
                 found += ((part.partition.partition, each) for each in part.records())
+                if (size := size + len(part.fetched.data)) > BYTES_READ_MAX:
+                    break
     return found
 
 
