@@ -179,7 +179,7 @@ class Destinations:
                 f"(numbered from 0): create the topic with more, or leave it to the key by `-p {ANY}`"
             )
         if record.timestamp is not None and self._expiry is not None:
-            self._expiry.check(topic, record.timestamp, record.topic)
+            self._expiry.check(topic, record.timestamp)
         return topic
 
     def _count(self, topic: str) -> int:

@@ -15,7 +15,7 @@ from client.errors import ClientError
 from protocol.acls import Operation
 
 MAX_MESSAGE_BYTES: Final = "max.message.bytes"
-EXPIRY_KEYS: Final = ("retention.ms", "cleanup.policy", "message.timestamp.type")
+EXPIRY_KEYS: Final = ("retention.ms", "segment.ms", "cleanup.policy", "message.timestamp.type")
 TIMEOUT_S: Final = 3.0
 
 

@@ -1,6 +1,8 @@
 """`produce` and the console refuse records that the stored ones show to be wrong, and no others."""
 
+import os
 import re
+import time
 import zlib
 
 import pytest
@@ -11,6 +13,7 @@ from protocol.records.record import Record
 from tests.features.values.tools import send
 from tests.features.values.topics import fill_plainly
 
+DAY_MS = 86_400_000
 KEYS = [f"user{number}" for number in range(60)]
 
 
@@ -93,13 +96,25 @@ def test_numbers_that_look_like_schema_ids_stop_nothing(tools):
     assert tools.warnings == ""
 
 
-def test_a_record_that_retention_would_delete_is_refused(tools):
-    archive, weekly, copy = (tools.new_topic(config={"retention.ms": str(ms)}) for ms in (-1, 604_800_000, 604_800_000))
-    line = '{"topic": "%s", "value": "old", "timestamp": 1000}'
-    tools.produce_lines(copy, line % archive, code=1)
+def test_only_a_record_that_a_topic_with_the_same_retention_cannot_have_is_refused(tools):
+    copy = tools.new_topic(config={"retention.ms": str(7 * DAY_MS), "segment.ms": str(7 * DAY_MS)})
+
+    def lines(*ages_in_days):
+        times = (int(time.time() * 1000) - days * DAY_MS for days in ages_in_days)
+        return "".join(f'{{"value": "old", "timestamp": {each}}}\n' for each in times)
+
+    tools.produce_lines(copy, lines(15), code=1)
     assert "older than the retention.ms" in tools.warnings and tools.broker.records(copy) == []
     for option in ("--force", "--new-timestamps"):
-        tools.produce_lines(copy, line % archive, option)
+        tools.produce_lines(copy, lines(15), option)
         assert tools.warnings == ""
-    tools.produce_lines(copy, line % weekly)
-    assert "older than the retention.ms" in tools.warnings
+    tools.produce_lines(copy, lines(1, 13, 8))
+    assert tools.warnings.count("older than the retention.ms") == 1
+    tools.produce_lines(copy, lines(8, 15), code=1)
+
+
+def test_large_records_are_evidence_too(tools):
+    topic = tools.new_topic(6)
+    fill_plainly(tools, topic, [{"key": key, "value": os.urandom(35_000).hex()} for key in KEYS])
+    tools.run("produce", topic, "", "-Z", "-k", MOVED, code=1)
+    assert "add -X partitioner=consistent_random" in tools.warnings
