@@ -41,7 +41,7 @@ LOG_INTERVAL_S: Final = 30.0
 """How often the progress is printed if standard error is not a terminal."""
 NAMES_MAX: Final = 50
 
-_TOPIC: Final = (Column("topic"), Column("partitions", is_number=True))
+_TOPIC: Final = (Column("topic"), Column("partitions", is_number=True, drop_order=1))
 _RECORDS: Final = Column("records", is_number=True, text=count_text)
 _UNCOPIED: Final = Column("uncopied_offsets", "offsets to copy", is_number=True, text=count_text)
 _SIZE: Final = Column("bytes", "size", is_number=True, text=size_text)

@@ -102,7 +102,7 @@ OWN_VALUES = {
     "config": {"result": "set"},
     "command": {  # migrate topics
         "action": "leave empty",
-        "state": "unverified",
+        "state": "left alone",
         "uncopied_offsets": "123,456,789",
         "settings": "cleanup.policy=delete, retention.ms=604800000, retention.bytes=-1, max.message.bytes=2097164",
         "left_out": "confluent.tier.enable=true, segment.bytes=104857600",
