@@ -126,6 +126,7 @@ class CheckedCommit(NamedTuple):
 
 _ONGOING: Final = TransactionState.ONGOING
 _BUSY: Final = ErrorCode.CONCURRENT_TRANSACTIONS
+_OF_NEXT_TRANSACTION: Final = (TransactionState.EMPTY, TransactionState.ONGOING)
 _NOT_FATAL: Final = frozenset({ErrorCode.NONE, _BUSY, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
 
 
@@ -389,7 +390,7 @@ class TransactionShard:
                     producer_id=each.producer_id,
                     transaction_state=each.state.title,
                 )
-                for each in map(self.transactions.get, ids)
+                for each in map(self._as_far_as_marked, ids)
                 if each is not None and wanted.includes(each, now_ms)
             ]
         )
@@ -398,12 +399,16 @@ class TransactionShard:
         """Returns the state of a transactional id, for describing it to clients.
 
         While markers are being written, the result lists only the partitions that still lack a marker, as in Kafka.
+        It counts as complete only once that is committed, because until then the producer's requests may be refused.
         """
         transaction = self.transactions.get(transactional_id)
         pending = self.completing.get(transactional_id)
-        if transaction is None or pending is None or not transaction.state.is_prepared:
+        if transaction is None or pending is None or transaction.state in _OF_NEXT_TRANSACTION:
             return transaction
-        return msgspec.structs.replace(transaction, partitions=frozenset(pending.remaining))
+        state = transaction.state
+        if not state.is_prepared:
+            state = TransactionState.PREPARE_COMMIT if pending.is_commit else TransactionState.PREPARE_ABORT
+        return msgspec.structs.replace(transaction, state=state, partitions=frozenset(pending.remaining))
 
     # ---- completion
 

@@ -7,6 +7,7 @@ import asyncio
 
 import pytest
 
+from broker.coordinator.runtime.results import resolve
 from broker.coordinator.runtime.shard_context import LOAD_WAIT_MAX_S
 from broker.coordinator.transactions.listing import ListFilter, states_of
 from broker.coordinator.transactions.pending_markers import report_written
@@ -176,6 +177,18 @@ async def test_a_change_that_is_not_in_the_log_has_no_effect(error: ErrorCode, t
     bench.complete()
     assert now(bench.init()) == ProducerReply(ErrorCode.NONE, P, 2)
     bench.assert_log_says_the_same()
+
+
+async def test_a_transaction_is_described_at_once_and_as_complete_only_when_that_is_committed() -> None:
+    bench = await started()
+    await resolve(bench.end(bench.begun(A)))
+    bench.log.is_held = True
+    bench.complete()
+    assert now(bench.coordinator.describe(ID)).transaction_state == "PrepareCommit"
+    listed = await bench.coordinator.list_transactions(ListFilter())
+    assert [each.transaction_state for each in listed.transaction_states] == ["PrepareCommit"]
+    bench.log.advance(PARTITION)
+    assert now(bench.coordinator.describe(ID)).transaction_state == "CompleteCommit"
 
 
 async def test_answers_and_markers_wait_for_the_high_watermark() -> None:
