@@ -15,6 +15,7 @@ from client.errors import RefusedError
 from client.settings import Settings
 from client.share_consumer import ShareConsumer
 from client.share_groups import alter_start_offsets
+from client.topics import NewTopic, create_topics
 from commands.connecting.target import Target
 from config.migration import SOURCE_KEY
 from gateway.console.serving import console_of
@@ -199,6 +200,19 @@ def test_a_group_with_more_offsets_than_one_commit_holds_moves(old, new):
     migrate(old, new, "wide --finish --exclude-group partial")
     with Client(parse_addresses(new.bootstrap)) as client:
         assert {key: each.metadata for key, each in groups.committed(client, "sink").items()} == notes
+
+
+@pytest.mark.long
+def test_a_group_with_50_000_offsets_moves(tmp_path):
+    names = [f"shop.orders.created{number}" for number in range(10)]
+    offsets = {TopicPartition(name, number): 0 for name in names for number in range(5000)}
+    with running_node(tmp_path / "old") as old, running_node(tmp_path / "new") as new:
+        with Client(parse_addresses(old.bootstrap)) as client:
+            assert not create_topics(client, [NewTopic(name, 5000) for name in names])
+            groups.commit(client, "warehouse-sink", offsets)
+        migrate(old, new, "shop.* --finish")
+        with Client(parse_addresses(new.bootstrap)) as client:
+            assert groups.committed(client, "warehouse-sink").keys() == offsets.keys()
 
 
 def test_the_console_offers_no_writes_to_an_unfinished_copy(old, new, monkeypatch):
