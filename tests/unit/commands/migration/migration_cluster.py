@@ -113,7 +113,7 @@ class MigrationCluster(PowerCluster):
                     ), where
                 for batch in batches:
                     assert all(each.timestamp <= batch.max_timestamp for each in batch.records()), where
-                assert log.missing is None and not log.needs_repair, where
+                assert log.damage.find_missing(log.log_start_offset) is None and not log.needs_repair, where
 
 
 def fill(cluster, log, count=30, age_ms=0):
