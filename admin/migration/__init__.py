@@ -20,7 +20,7 @@ With I/O:
     destination.py     writes the copies, and changes their markers
     stored_state.py    stores the finishes, and the groups that runs have seen
     inventory.py       collects the facts for the plan
-    copier.py          copies partitions up to their present end, as long as disk_room.py finds room
+    copier.py          copies partitions up to their present end, as long as free_space.py finds room
     checker.py         runs comparisons
     groups.py          reads the source's groups; group_transfer.py gives them to the destination
     retention.py       finds what retention will delete after the finish

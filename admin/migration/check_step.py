@@ -101,6 +101,8 @@ def check(migration: Migration) -> Checked:
     uncopied = count_uncopied(migration)
     plans = migration.select(Action.RESUME, Action.FINISHED, Action.UNRECORDED)
     comparisons, differences = _compare(migration, plans, is_whole=True)
+    # A copy that is finished meanwhile gets other records, and must not be reported as one to delete.
+    migration.destination.require_unfinished([each.name for each in plans if each.action is Action.RESUME])
     for name, text in differences.items():
         if migration.plans[name].action is Action.RESUME:
             migration.problems[name] = f"the copy differs ({text}). {advise_starting_over(name)}"

@@ -17,8 +17,8 @@ from admin.migration.checker import Checker, compare_tail
 from admin.migration.cluster import ProgressTimeout
 from admin.migration.comparison import Side
 from admin.migration.destination import Destination, describe_failure
-from admin.migration.disk_room import DiskGuard
 from admin.migration.fetcher import ROUND_BYTES, Fetcher, reporting_damage
+from admin.migration.free_space import DiskGuard
 from admin.migration.plan import advise_starting_over
 from client.batching import run_in_parallel
 from protocol.extensions.migration_call import CopyAppend, CopyResult

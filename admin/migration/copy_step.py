@@ -40,6 +40,8 @@ def copy_topics(migration: Migration) -> None:
                 "the source removes tombstones faster than they are copied. Raise its delete.retention.ms"
             )
     migration.source.require_same_topics(each.name for each in migration.copied)
+    # The advice to delete a copy must never be given for one that applications use by now.
+    migration.destination.require_unfinished(migration.configs)
 
 
 def _prepare(migration: Migration, now_ms: int) -> None:
@@ -48,7 +50,8 @@ def _prepare(migration: Migration, now_ms: int) -> None:
     migration.stored.forget_finishes(
         [each.name for each in (*created, *adopted, *migration.select(Action.UNUSED)) if each.finish is not None]
     )
-    _require_unfinished(migration, [*created, *adopted])
+    if finished := _find_finished(migration, [*created, *adopted]):
+        raise TopicChangedError(f"{some_of(finished)} was finished meanwhile")
     create_copies(migration, created, now_ms)
     _adopt(migration, adopted, now_ms)
     _await_copies(migration, [each.name for each in migration.copied])
@@ -74,11 +77,6 @@ def _find_finished(migration: Migration, plans: Collection[TopicPlan]) -> dict[s
     if plans:
         migration.stored.refresh()
     return {each.name: finish for each in plans if (finish := migration.stored.find_finish(each.name)) is not None}
-
-
-def _require_unfinished(migration: Migration, plans: Collection[TopicPlan]) -> None:
-    if finished := _find_finished(migration, plans):
-        raise TopicChangedError(f"{some_of(finished)} was finished meanwhile")
 
 
 def _build_origin(migration: Migration, plan: TopicPlan, now_ms: int) -> Origin:

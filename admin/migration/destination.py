@@ -112,6 +112,11 @@ class Destination(Fetcher):
         ]:
             timeout.wait(f"the topics are still read-only at broker {some_of(behind)}")
 
+    def require_unfinished(self, names: Collection[str]) -> None:
+        """Raises TopicChangedError if one of the copies has lost its marker."""
+        if unmarked := sorted({*names} - self._find_marked(names)):
+            raise TopicChangedError(f"{some_of(unmarked)} was finished or deleted here meanwhile")
+
     def _find_marked(self, names: Collection[str], broker: int = ANYONE) -> set[str]:
         resources = [Resource(TOPIC, name) for name in names]
         found = describe_configs(self.client, resources, keys=[SOURCE_KEY], to=broker, skips_deleted=True)
@@ -144,9 +149,8 @@ class Destination(Fetcher):
             if failed := [key for key in missing if key not in found]:
                 if len(failed) < len(missing):
                     timeout.reset()
-                names = {each.topic for each in failed}
-                if timeout.waited_s >= CHANGE_CHECK_S and (unmarked := names - self._find_marked(names)):
-                    raise TopicChangedError(f"{some_of(sorted(unmarked))} was finished or deleted here meanwhile")
+                if timeout.waited_s >= CHANGE_CHECK_S:
+                    self.require_unfinished({each.topic for each in failed})
                 self.wait(timeout, describe_failure(failed[0], results[failed[0]]), failed)
         return found
 

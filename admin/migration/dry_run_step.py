@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from admin.migration.check_step import count_uncopied
 from admin.migration.copy_step import create_copies
-from admin.migration.disk_room import find_least_room
 from admin.migration.finish_step import describe_obstacles
+from admin.migration.free_space import find_least_space
 from admin.migration.group_transfer import copy_group_settings, plan_transfer
 from admin.migration.groups import read_groups
 from admin.migration.migration import Migration
@@ -45,13 +45,13 @@ def preview(migration: Migration) -> Preview:
     copies = destination.read_ends(migration.list_existing(migration.select(Action.RESUME)))
     if warn_of_retention(migration, found, copies, sizes):
         migration.reporter.warn("the finish will ask whether retention may delete those records; --yes agrees")
-    if uncopied.total() and (room := find_least_room(destination.client)) is not None:
+    if uncopied.total() and (space := find_least_space(destination.client)) is not None:
         needed = sum(
             max(sizes.get(key, 0) - (copies[key].size_bytes if key in copies else 0), 0)
             for key in migration.partitions_of(migration.copied)
         )
-        if not room.spare_bytes:
-            failures.append(f"The copy would stop at once, because {room}.")
-        elif needed > room.spare_bytes:  # Tiering, or more disks than replicas, may still make it fit.
-            migration.reporter.warn(f"about {size_text(needed)} remain to be copied, and may not fit: {room}")
+        if not space.spare_bytes:
+            failures.append(f"The copy would stop at once, because {space}.")
+        elif needed > space.spare_bytes:  # Tiering, or more disks than replicas, may still make it fit.
+            migration.reporter.warn(f"about {size_text(needed)} remain to be copied, and may not fit: {space}")
     return Preview(uncopied, {name: each for name, each in totals.items() if name not in unknown}, [*groups], failures)

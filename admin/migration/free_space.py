@@ -21,7 +21,7 @@ UNMEASURED_BYTES_MAX: Final = 256 << 20
 TIMEOUT_S: Final = 5.0
 
 
-class Room(NamedTuple):
+class FreeSpace(NamedTuple):
     """The space in one log directory."""
 
     place: str
@@ -37,20 +37,20 @@ class Room(NamedTuple):
         return f"{self.place} has {size_text(self.free_bytes)} free, and other topics keep {size_text(self.kept_bytes)}"
 
 
-def find_least_room(client: Client, partitions: Collection[TopicPartition] = ()) -> Room | None:
+def find_least_space(client: Client, partitions: Collection[TopicPartition] = ()) -> FreeSpace | None:
     """Measures the directories that have these partitions, or else all. Returns None if no disk tells its size."""
     with client.timeout(TIMEOUT_S):
         directories, failures = describe_log_dirs(client, client.retry(client.view).nodes, partitions)
     for broker, error in failures.items():
         if not isinstance(error, UnreachableError):  # A broker that is down gets no records.
             raise ClientError(f"Cannot measure the disks of broker {broker}: {error}")
-    rooms = (_describe(each) for each in directories if each.total_bytes and (each.sizes or not partitions))
-    return min(rooms, key=lambda each: each.spare_bytes, default=None)
+    spaces = (_describe(each) for each in directories if each.total_bytes and (each.sizes or not partitions))
+    return min(spaces, key=lambda each: each.spare_bytes, default=None)
 
 
-def _describe(directory: Directory) -> Room:
+def _describe(directory: Directory) -> FreeSpace:
     kept_bytes = min(int((directory.total_bytes or 0) * KEPT_FREE_SHARE), KEPT_FREE_BYTES_MAX)
-    return Room(f"{directory.path} of broker {directory.broker}", directory.usable_bytes or 0, kept_bytes)
+    return FreeSpace(f"{directory.path} of broker {directory.broker}", directory.usable_bytes or 0, kept_bytes)
 
 
 class DiskGuard:
@@ -61,12 +61,12 @@ class DiskGuard:
     def claim(self, size: int, partitions: Collection[TopicPartition]) -> None:
         """Raises ClientError unless the replicas of the partitions have room for `size` more bytes."""
         self._allowance -= size
-        if self._allowance >= 0 or (room := find_least_room(self._client, partitions)) is None:
+        if self._allowance >= 0 or (space := find_least_space(self._client, partitions)) is None:
             return
-        if size > room.spare_bytes:
+        if size > space.spare_bytes:
             raise ClientError(
-                f"The copy has stopped before it fills a disk: {room}.\nEnlarge the disk, delete a copy, or wait until "
-                "tiered copies are uploaded. Then repeat the command, which continues where it has stopped"
+                f"The copy has stopped before it fills a disk: {space}.\nEnlarge the disk, delete a copy, or wait "
+                "until tiered copies are uploaded. Then repeat the command, which continues where it has stopped"
             )
         # Producers write meanwhile, and several nodes may share one disk.
-        self._allowance = min((room.spare_bytes - size) // 4, UNMEASURED_BYTES_MAX)
+        self._allowance = min((space.spare_bytes - size) // 4, UNMEASURED_BYTES_MAX)

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import msgspec
 import pytest
 
+from admin.migration.inventory import take_inventory
 from admin.migration.settings import Origin
 from client import configs
 from client.addresses import Address
@@ -280,5 +281,27 @@ def test_the_finish_removes_all_markers_in_one_change_of_the_metadata(cluster):
         with patch("client.configs._alter", wraps=configs._alter) as alter:
             await cluster.succeed("--finish", "--force")
         assert [len(each.args[1]) for each in alter.call_args_list] == [20]
+
+    cluster.run(test)
+
+
+@pytest.mark.parametrize("options", [(), ("--check",)])
+def test_a_topic_that_goes_live_during_a_comparison_is_not_one_to_delete(cluster, options):
+    async def test():
+        add_orders(cluster)
+        await cluster.succeed()
+
+        async def go_live():
+            await cluster.succeed("--finish", "--force")
+            assert await cluster.produce("orders") == ErrorCode.NONE
+
+        def suspend_once(*arguments):
+            patcher.stop()
+            inventory = take_inventory(*arguments)
+            suspend_for(go_live)
+            return inventory
+
+        (patcher := patch("admin.migration.migration.take_inventory", suspend_once)).start()
+        assert (await cluster.succeed(*options)).rows[0]["state"] == ("equal" if options else "writable")
 
     cluster.run(test)
