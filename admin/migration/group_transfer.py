@@ -122,8 +122,8 @@ def copy_group_settings(migration: Migration, names: Collection[str], *, validat
             missing[Resource(GROUP, name)] = lacked
     for resource in alter_many_configs(client, missing, validate_only=validate_only):
         for key, text in missing[resource].items():  # One rejected setting must not cost the others.
-            for error in alter_many_configs(client, {resource: {key: text}}, validate_only=validate_only).values():
-                warn(f"group {resource.name} does not get the source's setting {key}={text}: {error}")
+            for refusal in alter_many_configs(client, {resource: {key: text}}, validate_only=validate_only).values():
+                warn(f"group {resource.name} does not get the source's setting {key}={text}: {refusal}")
 
 
 def _read_settings(client: Client, names: Collection[str]) -> dict[str, dict[str, str]]:
