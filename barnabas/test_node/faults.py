@@ -144,19 +144,24 @@ class Faults:
     def _start(self, frame: Frame, connection: Connection, *, was_delayed: bool = False) -> Outcome:
         request = ClientRequest(frame, connection, self._dispatcher.served)
         rule = next((each for each in self._rules if not (was_delayed and each.is_delay) and each.takes(request)), None)
-        if rule is None:
-            if self.activity.is_commit_of_expired_member(request):
+        is_refused = self.activity.is_commit_of_expired_member(request)
+
+        def dispatch() -> Outcome:
+            if is_refused:
                 return self._refusing_dispatcher(request.api_key, ErrorCode.UNKNOWN_MEMBER_ID).start(frame, connection)
             return self.activity.watch(request, lambda: self._dispatcher.start(frame, connection))
+
+        if rule is None:
+            return dispatch()
         rule.count_hit()
         if rule.code is not None:
-            if rule.scope is None or rule.scope.is_whole_request(request.version):
+            if is_refused or rule.scope is None or rule.scope.is_whole_request(request.version):
                 return self._refusing_dispatcher(rule.api_key, rule.code).start(frame, connection)
             if rule.api_key == FETCH:
                 self.activity.note_fetch(request, fails=rule.scope.covers)
             return rule.partial_dispatcher.start(frame, connection)
         if rule.fault.disconnects:
-            return _drop_response(self._dispatcher.start(frame, connection)) if rule.fault.is_late else _hang_up()
+            return _drop_response(dispatch()) if rule.fault.is_late else _hang_up()
         return self._delay(rule.fault.delay_s, bytes(frame), connection, self._test_ended)
 
     async def _delay(

@@ -17,7 +17,7 @@ from broker.api.handlers.context import NodeServices
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.classic.members import assigned_partitions
 from broker.coordinator.groups.consumer import records as consumer_records
-from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
+from broker.coordinator.groups.consumer.consumer_group import NOT_RESOLVED, ConsumerGroup
 from broker.coordinator.groups.group_coordinator import GroupCoordinator
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.offset_records import build_offset_record
@@ -31,6 +31,7 @@ from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
+from protocol.patterns.re2 import compile_re2
 
 AnyGroup: TypeAlias = ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup
 
@@ -59,8 +60,11 @@ def describe(services: NodeServices, changed_s: Callable[[str], float]) -> list[
             isinstance(group, ShareGroup),
             _is_stable(group),
             changed_s(group.group_id),
-            {name: len(image.by_name[name].partitions) if name in image.by_name else 0 for name in _topics(group)},
-            _members(group, image),
+            {
+                name: len(image.by_name[name].partitions) if name in image.by_name else 0
+                for name in (*_topics(group), *_undiscovered_topics(group, services))
+            },
+            describe_members(group, image),
         )
         for shard in services.groups.active_shards()
         for group in shard.with_members()
@@ -84,7 +88,19 @@ def _topics(group: AnyGroup) -> list[str]:
     return sorted(group.topics)
 
 
-def _members(group: AnyGroup, image: TopicsImage) -> list[GroupMember]:
+def _undiscovered_topics(group: AnyGroup, services: NodeServices) -> list[str]:
+    """Returns the topics that the coordinator's next search for the group's patterns will find."""
+    if not isinstance(group, ConsumerGroup):
+        return []
+    patterns = [
+        compile_re2(text)
+        for text in group.pattern_subscribers
+        if group.patterns.get(text, NOT_RESOLVED).metadata_offset < services.groups.topics.created_offset
+    ]
+    return [name for pattern in patterns for name in services.metadata.image.topics.by_name if pattern.fullmatch(name)]
+
+
+def describe_members(group: AnyGroup, image: TopicsImage) -> list[GroupMember]:
     assigned: dict[str, list[tuple[str, int]]]
     if isinstance(group, ClassicGroup):
         assigned = {

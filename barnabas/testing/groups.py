@@ -1,19 +1,21 @@
 """The steps of the calls that wait for a running group, or disturb it: rebalances, expiries and redeliveries.
 
 A fetch does not name its group, only its client id. So a partition counts as read by a group if it was fetched under
-the client id of the member that owns it. That proves nothing if another group has the same client id and topic, and the
-calls then raise an error. Share groups do name themselves in their fetches.
+a client id to which the group has assigned it, over a connection that did not fetch it before that assignment. That
+proves nothing if another running group has the same client id and topic, and the calls then raise an error. Share
+groups do name themselves in their fetches.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
+from math import inf
 from typing import Final
 
 from .arguments import check_arguments
 from .errors import BrokerError, describe_missing
 from .members import Member
-from .messages import CloseQueue, Fetched, Fetches, Membership, PastMembers, Record
+from .messages import Assigned, Assignments, CloseQueue, Fetched, Fetches, Membership, Record
 from .queries import Queries
 from .waiting import Deadline, Steps
 
@@ -23,7 +25,10 @@ Offsets = dict[tuple[str, int], int]
 
 TIMEOUT_S: Final = 30.0
 """The default timeout. Several classic members can need three rounds of heartbeats, which take three seconds each."""
-_POLLING_ADVICE: Final = "A consumer joins and fetches only while it is polled; if the test polls it, pass meanwhile="
+_POLLING_ADVICE: Final = (
+    "A consumer joins and fetches only while it is polled, and skips paused partitions; if the test polls it, pass "
+    "meanwhile=. A killed or static member stays in its group until its session times out, or expire(wait=False)"
+)
 
 
 class RunningGroup:
@@ -66,7 +71,11 @@ class RunningGroup:
         yield from self._until(self._unsettled)
         before = self._group
         self._check_client_ids()
-        starts = self._find_starts() if since is None else self._start_at(since)
+        began = self._find_starts()
+        # Offsets only go back. An offset after the one at which the group would resume would skip records.
+        resumes = began | {key: offset for key, offset in self._queries.committed(self._name).items() if offset >= 0}
+        wanted = began if since is None else self._start_at(since)
+        starts = {key: min(offset, resumes[key]) for key, offset in wanted.items() if key in resumes}
         ends = {(topic, end.partition): end for topic in before.topics for end in self._queries.ends(topic)}
         starts = {key: max(offset, ends[key].start_offset) for key, offset in starts.items()}
         repeated = {key: offset for key, offset in starts.items() if offset < ends[key].high_watermark}
@@ -76,9 +85,9 @@ class RunningGroup:
         yield from self._until_back(before)
 
         def not_repeated() -> str | None:
-            fetched = self._lowest_fetched(expired_s, {member.client_id for member in self._group.members})
-            missing = [key for key, offset in repeated.items() if fetched.get(key, offset + 1) > offset]
-            places = ", ".join(f"offset {repeated[key]} of {_list([key])}" for key in missing)
+            fetched = [((each.topic, each.partition), each.lowest_offset) for each in self._fetches(expired_s)]
+            missing = repeated.keys() - {key for key, offset in fetched if offset <= repeated.get(key, -1)}
+            places = ", ".join(f"offset {repeated[key]} of {_list([key])}" for key in sorted(missing))
             return f"group {self._name} has not fetched {places} again" if missing else None
 
         yield from self._deadline.until(not_repeated, "Does it seek to positions of its own?")
@@ -120,11 +129,15 @@ class RunningGroup:
         if problem := self._absent(members):
             return problem
         group = self._group
-        if missing := [topic for topic, count in group.topics.items() if not count]:
-            return f"group {self._name} cannot read: {describe_missing('topic', missing[0], self._queries.topics())}"
+        assigned = {each for member in group.members for each in member.partitions}
+        # A topic that does not exist yet, such as one for retries, does not keep the group from reading its others.
+        for topic in (topic for topic, count in group.topics.items() if not count):
+            if topic in (existing := self._queries.topics()):
+                return f"group {self._name} has not discovered topic {topic}"
+            if not assigned:
+                return f"group {self._name} cannot read: {describe_missing('topic', topic, existing)}"
         if not group.is_stable:
             return f"group {self._name} is still rebalancing"
-        assigned = {each for member in group.members for each in member.partitions}
         subscribed = {(topic, index) for topic, count in group.topics.items() for index in range(count)}
         if subscribed - assigned or not assigned:
             return f"group {self._name} has not assigned {_list(subscribed - assigned) or 'any partitions'}"
@@ -132,7 +145,8 @@ class RunningGroup:
 
     def _unfetched(self) -> str | None:
         self._check_client_ids()
-        fetched = {(each.reader, each.topic, each.partition) for each in self._fetches(self._group.changed_s)}
+        fetches = self._fetches(self._group.changed_s)
+        fetched = {(each.reader, each.topic, each.partition) for each in fetches if each.is_connected}
         for member in self._group.members:
             reader = self._name if self._group.is_queue else member.client_id
             if missing := [each for each in member.partitions if (reader, *each) not in fetched]:
@@ -160,26 +174,39 @@ class RunningGroup:
 
     def _find_starts(self) -> Offsets:
         """Returns the offsets at which the group began to read in this test."""
-        if any(node.process.has_stopped or node.process.is_paused for node in self._nodes()):
-            # That node's part of the history is missing, and too many records are better than too few.
+        if not self._has_history:
+            # Too many records are better than too few.
             return {each: 0 for member in self._group.members for each in member.partitions}
-        pasts = [node.process.ask(PastMembers(self._name), dict[str, float]) for node in self._running()]
-        joined = [(client_id, since_s) for past in pasts for client_id, since_s in past.items()]
-        return self._lowest_fetched(min(since_s for _, since_s in joined), {client_id for client_id, _ in joined})
-
-    def _lowest_fetched(self, since_s: float, client_ids: Collection[str]) -> Offsets:
-        group = self._group
-        readers = {self._name} if group.is_queue else client_ids
-        lowest: Offsets = {}
-        for each in self._fetches(since_s):
-            if each.reader in readers and each.topic in group.topics:
-                key = each.topic, each.partition
-                lowest[key] = min(each.lowest_offset, lowest.get(key, each.lowest_offset))
-        return lowest
+        starts: Offsets = {}
+        # Later connections continue where the first one left off, or belong to other readers.
+        for each in sorted(self._fetches(0.0), key=lambda each: each.first_s):
+            starts.setdefault((each.topic, each.partition), each.lowest_offset)
+        return starts
 
     def _fetches(self, since_s: float) -> list[Fetched]:
-        found = [each for node in self._running() for each in node.process.ask(Fetches(since_s), list[Fetched])]
-        return [each for each in found if each.is_queue == self._group.is_queue]
+        """Returns what the group has fetched from its present topics since the given time."""
+        group, nodes = self._group, [node.process for node in self._running()]
+        found = [
+            each
+            for node in nodes
+            for each in node.ask(Fetches(since_s), list[Fetched])
+            if each.is_queue == group.is_queue and group.topics.get(each.topic)
+        ]
+        if group.is_queue:
+            return [each for each in found if each.reader == self._name]
+        has_history = self._has_history
+        assigned_s: dict[tuple[str, str, int], float] = {}
+        for one in (each for node in nodes for each in node.ask(Assignments(self._name), list[Assigned])):
+            key = one.client_id, one.topic, one.partition
+            assigned_s[key] = min(one.first_s if has_history else 0.0, assigned_s.get(key, inf))
+        return [
+            each for each in found if each.first_s >= assigned_s.get((each.reader, each.topic, each.partition), inf)
+        ]
+
+    @property
+    def _has_history(self) -> bool:
+        """Whether the nodes can tell all that has happened in this test."""
+        return not any(node.process.has_stopped or node.process.is_paused for node in self._nodes())
 
     def _running(self) -> list[Member]:
         return [node for node in self._nodes() if node.process.is_running and not node.process.is_paused]

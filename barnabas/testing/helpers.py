@@ -20,18 +20,17 @@ import json
 import time
 import zlib
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from decimal import Decimal
-from functools import partial
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, Final, NoReturn
 from uuid import UUID
 
 from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .client_settings import ClientSettings
 from .errors import BrokerError, describe_missing
 from .faults import InjectedFault
-from .groups import TIMEOUT_S, RunningGroup
+from .groups import TIMEOUT_S, Offsets, RunningGroup
 from .members import Member
 from .messages import (
     ClearFaults,
@@ -46,12 +45,16 @@ from .messages import (
     Produce,
     Record,
     Refusals,
+    Share,
 )
 from .queries import Queries, retry
 from .values import to_json
 from .waiting import Deadline, Meanwhile, Steps, run_async, run_blocking
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
+
+COUNTED_OFFSETS_MAX: Final = 1000
+"""The most offsets that a summary reads for one number, to tell records from transaction markers and gaps."""
 
 
 class Helpers(ABC):
@@ -246,8 +249,6 @@ class Helpers(ABC):
         Each is the offset of the next record to read. For a share group, it is the offset of the first record that is
         neither accepted nor archived.
         """
-        if shares := self._queries.shares(group):
-            return {partition: share.start_offset for partition, share in shares.items()}
         return self._queries.committed(group)
 
     @check_arguments
@@ -258,7 +259,7 @@ class Helpers(ABC):
         group, a record counts as committed once it is accepted or archived.
         """
         committed = self.committed(group)
-        done = {partition: share.done for partition, share in self._queries.shares(group).items()}
+        shares = self._queries.shares(group)
         topics = {name for name, _ in committed} if topic is None else {topic}
         lag: dict[tuple[str, int], int] = {}
         for name in sorted(topics):
@@ -266,8 +267,7 @@ class Helpers(ABC):
             offsets = {partition: committed.get((name, partition), 0) for partition in self._queries.leaders(name)}
             lag.update({(name, partition): 0 for partition in offsets})
             for record in self._queries.records(name, offsets):
-                runs = done.get((name, record.partition), ())
-                lag[name, record.partition] += not any(first <= record.offset <= last for first, last in runs)
+                lag[name, record.partition] += not _is_done(record, shares)
         return lag
 
     def wait_until_consumed(
@@ -335,8 +335,8 @@ class Helpers(ABC):
         """Makes a running group get its records again, as after a crash between processing and committing.
 
         The members expire, and the offsets go back to where the group began in this test, or to the record `since` in
-        its partition. The call returns once those offsets have been fetched; `wait_until_consumed` then waits until
-        they are processed. Raises TimeoutError, or BrokerError if the group has read nothing.
+        its partition, but never forward. The call returns once those offsets have been fetched; `wait_until_consumed`
+        then waits until they are processed. Raises TimeoutError, or BrokerError if the group has read nothing.
         """
         run_blocking(self._group(group, timeout).redeliver(since), meanwhile, "redeliver_async")
 
@@ -455,29 +455,34 @@ class Helpers(ABC):
         """Returns a short summary: each topic's number of records, and each group's lag.
 
         The numbers come from offsets, so large topics cost nothing. With transactions or compaction, some offsets have
-        no record, and the summary says "up to".
+        no record. The summary then counts small numbers by reading, and says "up to" before large ones.
         """
         ends = {topic: self._queries.ends(topic) for topic in self._queries.topics()}
-        lines = [
-            f"topic {topic}: {_format_count(of_topic, lambda end: end.high_watermark - end.start_offset)} record(s)"
-            for topic, of_topic in ends.items()
-        ]
+        lines = [f"topic {topic}: {self._format_count(topic, each, {}, {})} record(s)" for topic, each in ends.items()]
         return "\n".join([*lines, *(self._summarize_group(group, ends) for group in self._queries.groups())])
 
     def _summarize_group(self, group: str, ends: Mapping[str, list[LogEnd]]) -> str:
         committed, shares = self.committed(group), self._queries.shares(group)
-
-        def count_left(topic: str, end: LogEnd) -> int:
-            key = topic, end.partition
-            done = sum(last - first + 1 for first, last in shares[key].done) if key in shares else 0
-            return max(end.high_watermark - max(committed.get(key, 0), end.start_offset) - done, 0)
-
         lag = ", ".join(
-            f"{topic}-{end.partition} {_format_count([end], partial(count_left, topic))}"
+            f"{topic}-{end.partition} {self._format_count(topic, [end], committed, shares)}"
             for topic in sorted({topic for topic, _ in committed})
             for end in sorted(ends.get(topic, ()), key=lambda end: end.partition)
         )
         return f"group {group}: {f'lag {lag}' if lag else 'nothing committed'}"
+
+    def _format_count(
+        self, topic: str, ends: list[LogEnd], committed: Offsets, shares: Mapping[tuple[str, int], Share]
+    ) -> str:
+        """Formats the number of records in some partitions of a topic that are neither committed nor done."""
+        starts = {end.partition: max(committed.get((topic, end.partition), 0), end.start_offset) for end in ends}
+        left = {end.partition: max(end.high_watermark - starts[end.partition], 0) for end in ends}
+        done = [run for partition in starts if (topic, partition) in shares for run in shares[topic, partition].done]
+        count = max(sum(left.values()) - sum(last - first + 1 for first, last in done), 0)
+        if not any(end.may_have_gaps and left[end.partition] for end in ends):
+            return str(count)
+        if sum(left.values()) > COUNTED_OFFSETS_MAX:
+            return f"up to {count}"
+        return str(sum(not _is_done(each, shares) for each in self._queries.records(topic, starts)))
 
     def log_sizes(self) -> dict[int, int]:
         """Returns the size in bytes of each node's log output, by node id."""
@@ -555,7 +560,7 @@ def _describe_unreachable(member: Member) -> str:
     return "paused" if member.process.is_paused else "cut off"
 
 
-def _format_count(ends: Iterable[LogEnd], count: Callable[[LogEnd], int]) -> str:
-    """Formats a number of offsets as a number of records, which is an upper limit if some offsets may have none."""
-    counts = [(count(end), end.may_have_gaps) for end in ends]
-    return f"{'up to ' if any(map(all, counts)) else ''}{sum(number for number, _ in counts)}"
+def _is_done(record: Record, shares: Mapping[tuple[str, int], Share]) -> bool:
+    """Whether a share group has accepted or archived a record after its start offset."""
+    share = shares.get((record.topic, record.partition))
+    return share is not None and any(first <= record.offset <= last for first, last in share.done)

@@ -7,6 +7,15 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass, field
+from typing import TypeVar, dataclass_transform
+
+T = TypeVar("T")
+
+
+@dataclass_transform(field_specifiers=(field,))
+def _message(cls: type[T]) -> type[T]:
+    """Makes a dataclass without `==` and `repr`. Both processes would otherwise compile those at every start."""
+    return dataclass(cls, eq=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +31,7 @@ class Record:
     headers: list[tuple[str, bytes | None]]
 
 
-@dataclass
+@_message
 class Start:
     """The request that starts the node. It is sent once, as the first message. The response lists the node's client
     endpoints.
@@ -40,17 +49,17 @@ class Start:
     """For a secure cluster, the hexadecimal number from which all nodes derive the CA and the passwords."""
 
 
-@dataclass
+@_message
 class Stop:
     """Stops the node gracefully, and keeps its data."""
 
 
-@dataclass
+@_message
 class Reset:
     """The request to remove all injected faults, and everything that clients have created since the node started."""
 
 
-@dataclass
+@_message
 class CreateTopic:
     topic: str
     partitions: int
@@ -58,12 +67,12 @@ class CreateTopic:
     settings: dict[str, str]
 
 
-@dataclass
+@_message
 class Topics:
     """Requests the names of the topics that clients have created."""
 
 
-@dataclass
+@_message
 class Leaders:
     """Requests the (leader epoch, leader id) of each partition of a topic. The leader id is -1 if there is no leader.
 
@@ -75,7 +84,7 @@ class Leaders:
     creates: bool = False
 
 
-@dataclass
+@_message
 class JavaPartition:
     """Requests the partition that Java's producers choose for a key."""
 
@@ -83,7 +92,7 @@ class JavaPartition:
     partition_count: int
 
 
-@dataclass
+@_message
 class Produce:
     """The request to append a record.
 
@@ -98,7 +107,7 @@ class Produce:
     headers: list[tuple[str, bytes | None]]
 
 
-@dataclass
+@_message
 class LeaderRequest:
     """A request that must be sent to the leader of the `partitions` that it names. The response is None if the node is
     not yet ready to lead them all.
@@ -108,12 +117,12 @@ class LeaderRequest:
     partitions: list[int]
 
 
-@dataclass
+@_message
 class LogEnds(LeaderRequest):
     """Requests the high watermark and log end offset of each partition, as a list of `LogEnd`."""
 
 
-@dataclass
+@_message
 class LogEnd:
     partition: int
     start_offset: int
@@ -124,7 +133,7 @@ class LogEnd:
     """Whether some offsets may have no record for consumers, because of transactions or compaction."""
 
 
-@dataclass
+@_message
 class Read(LeaderRequest):
     """Requests the replicated records of partitions. `offsets` says where to start in each partition. A partition
     without an entry is read from its beginning.
@@ -135,7 +144,7 @@ class Read(LeaderRequest):
     """Whether to also return the records of open or aborted transactions."""
 
 
-@dataclass
+@_message
 class Committing(LeaderRequest):
     """Requests the transactional ids of the transactions that are being committed to `written_topic`.
 
@@ -146,7 +155,7 @@ class Committing(LeaderRequest):
     written_topic: str
 
 
-@dataclass
+@_message
 class Decode:
     """Requests the JSON form of a key or value that was serialized with a registered schema."""
 
@@ -158,7 +167,7 @@ class Decode:
     headers: list[tuple[str, bytes | None]] = field(default_factory=list)
 
 
-@dataclass
+@_message
 class Encode:
     """Requests the serialized bytes of a JSON value. If `schema` is given, it is registered and used. Otherwise the
     subject's latest schema is used.
@@ -171,7 +180,7 @@ class Encode:
     message: str | None
 
 
-@dataclass
+@_message
 class Committed(LeaderRequest):
     """Requests a group's committed offsets, as (topic, partition, offset) tuples.
 
@@ -182,7 +191,7 @@ class Committed(LeaderRequest):
     group: str
 
 
-@dataclass
+@_message
 class Shares(LeaderRequest):
     """Requests a share group's progress, as a list of `Share`. The list covers the partitions whose share state this
     node coordinates.
@@ -191,7 +200,7 @@ class Shares(LeaderRequest):
     group: str
 
 
-@dataclass
+@_message
 class Share:
     topic: str
     partition: int
@@ -201,34 +210,34 @@ class Share:
     """The ranges of offsets after `start_offset` that are already accepted or archived, as (first, last) pairs."""
 
 
-@dataclass
+@_message
 class ConfigureGroup:
     group: str
     settings: dict[str, str]
 
 
-@dataclass
+@_message
 class Refusals:
     """Asks what the node has rejected or dropped since the last reset. The response is a list of descriptions."""
 
 
-@dataclass
+@_message
 class Groups(LeaderRequest):
     """Asks for the groups that the node coordinates."""
 
 
-@dataclass
+@_message
 class Memberships(LeaderRequest):
     """Requests the members of the groups that the node coordinates, as a list of `Membership`."""
 
 
-@dataclass
+@_message
 class GroupMember:
     client_id: str
     partitions: list[tuple[str, int]]
 
 
-@dataclass
+@_message
 class Membership:
     group: str
     is_queue: bool
@@ -241,38 +250,52 @@ class Membership:
     members: list[GroupMember]
 
 
-@dataclass
-class PastMembers:
-    """Requests the client ids of the members that a group has had on this node, with the time when each joined."""
+@_message
+class Assignments:
+    """Requests all partitions that a group has assigned on this node, as a list of `Assigned`."""
 
     group: str
 
 
-@dataclass
+@_message
+class Assigned:
+    client_id: str
+    topic: str
+    partition: int
+    first_s: float
+    """When a member with this client id first received the partition."""
+
+
+@_message
 class Fetches:
     """Requests what clients have fetched from the node since a given time, as a list of `Fetched`."""
 
     since_s: float
 
 
-@dataclass
+@_message
 class Fetched:
+    """What one connection has fetched from one partition."""
+
     reader: str
     """A client id, or the id of a share group."""
     is_queue: bool
     topic: str
     partition: int
     lowest_offset: int
+    first_s: float
+    """When the connection first fetched the partition, even if that was before the given time."""
+    is_connected: bool
 
 
-@dataclass
+@_message
 class Rebalance(LeaderRequest):
     """Starts a rebalance. The response has the time, or is empty if none of `partitions` stores the group."""
 
     group: str
 
 
-@dataclass
+@_message
 class Expire(LeaderRequest):
     """Removes a group's members, and sets its offsets in the same step. The response is that of `Rebalance`."""
 
@@ -281,14 +304,14 @@ class Expire(LeaderRequest):
     """The offsets to set, as (topic, partition, offset) tuples."""
 
 
-@dataclass
+@_message
 class CloseQueue:
     """Makes a leader drop the sessions and the loaded state of a share group."""
 
     group: str
 
 
-@dataclass
+@_message
 class CreateClient:
     """Does what `barnabas client` does. The response is the folder with the client's settings."""
 
@@ -300,12 +323,12 @@ class CreateClient:
     """The addresses at which the login must work before the response is sent."""
 
 
-@dataclass
+@_message
 class ActiveController:
     """Requests the leader of the metadata quorum, as far as the node knows."""
 
 
-@dataclass
+@_message
 class Fault:
     """Injects a fault into the next `times` client requests.
 
@@ -334,13 +357,13 @@ class Fault:
     """
 
 
-@dataclass
+@_message
 class ClearFaults:
     ends_test: bool = False
     """Whether to also drop the requests that a fault is currently delaying."""
 
 
-@dataclass
+@_message
 class Cut:
     """The request to simulate a network partition. `nodes` lists the peers that the node can no longer reach.
 
@@ -370,7 +393,7 @@ Request = (
     | ConfigureGroup
     | Groups
     | Memberships
-    | PastMembers
+    | Assignments
     | Fetches
     | Rebalance
     | Expire

@@ -79,16 +79,22 @@ class Queries:
     def records(
         self, topic: str, offsets: Mapping[int, int] | None = None, *, uncommitted: bool = False
     ) -> list[Record]:
-        """Returns a topic's replicated records. `offsets` has the offset at which to start in each partition; the
-        default is the partition's start.
+        """Returns a topic's replicated records. `offsets` limits the result to some partitions, and has the offset at
+        which to start in each.
         """
         if not uncommitted:
             self._await_markers(topic)
-        read = partial(Read, offsets=dict(offsets or {}), uncommitted=uncommitted)
+
+        def read(topic: str, partitions: list[int]) -> Read:
+            wanted = [each for each in partitions if offsets is None or each in offsets]
+            return Read(topic, wanted, dict(offsets or {}), uncommitted)
+
         records = self._ask_leaders(topic, read, list[Record])
         return sorted(records, key=lambda record: (record.partition, record.offset))
 
     def committed(self, group: str) -> dict[tuple[str, int], int]:
+        if shares := self.shares(group):
+            return {partition: share.start_offset for partition, share in shares.items()}
         self._await_markers(GROUP_METADATA_TOPIC)
         found = self._ask_leaders(GROUP_METADATA_TOPIC, partial(Committed, group=group), list[tuple[str, int, int]])
         return {(topic, partition): offset for topic, partition, offset in sorted(found)}

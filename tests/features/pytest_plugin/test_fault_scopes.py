@@ -10,7 +10,7 @@ from confluent_kafka import Producer
 from kafka import KafkaProducer
 
 from barnabas.test_node.fault_scope import _LEVELS
-from barnabas.testing import BrokerError
+from barnabas.testing import BrokerError, helpers
 from barnabas.testing.queries import Queries
 from broker.api.api import ListenerKind, served_on
 from protocol import apis
@@ -189,6 +189,7 @@ def test_a_fault_that_could_never_happen_is_refused(shop, api, scope, message):
 
 def test_the_summary_counts_records_without_reading_them(shop, monkeypatch):
     monkeypatch.delattr(Queries, "records")
+    monkeypatch.setattr(helpers, "COUNTED_OFFSETS_MAX", 0)
     for value in "abc":
         shop.produce("orders", value)
     commit(shop.bootstrap_servers, 1)
@@ -201,4 +202,18 @@ def test_the_summary_counts_records_without_reading_them(shop, monkeypatch):
         "topic mail: up to 1 record(s)",
         "topic orders: 3 record(s)",
         "group billing: lag orders-0 2, orders-1 0, orders-2 0",
+    ]
+
+
+def test_the_summary_does_not_count_the_markers_of_a_few_transactions(shop):
+    producer = Producer({"bootstrap.servers": shop.bootstrap_servers, "transactional.id": "shop"})
+    producer.init_transactions()
+    for partition in (0, 1):
+        producer.begin_transaction()
+        producer.produce("orders", b"x", partition=partition)
+        producer.commit_transaction()
+    commit(shop.bootstrap_servers, 1)
+    assert shop.summary().splitlines() == [
+        "topic orders: 2 record(s)",
+        "group billing: lag orders-0 0, orders-1 1, orders-2 0",
     ]

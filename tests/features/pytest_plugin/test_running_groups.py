@@ -6,6 +6,7 @@ from functools import partial
 
 import pytest
 from aiokafka import AIOKafkaConsumer
+from confluent_kafka import Consumer, TopicPartition
 
 from barnabas.testing import Broker, BrokerError, Cluster, clock
 from client.addresses import parse_addresses
@@ -128,6 +129,79 @@ def test_an_automatic_commit_does_not_undo_a_redelivery(shop, kind):
         shop.redeliver("billing", **LONG)
         shop.wait_until_consumed("orders", "billing", **LONG)
         assert sorted(consumer.values) == sorted(values * 2)
+
+
+def test_an_expired_member_cannot_commit_over_a_new_connection(shop):
+    with polled_in_thread(start(Aiokafka, shop, auto_commit=True)) as consumer:
+        shop.wait_until_reading("billing", **LONG)
+        values = deliver(shop, "first")
+        shop.disconnect("Heartbeat", group="billing").wait(**LONG)
+        shop.delay("Heartbeat", 0, group="billing").wait(**LONG)
+        shop.redeliver("billing", **LONG)
+        shop.wait_until_consumed("orders", "billing", **LONG)
+        assert sorted(consumer.values) == sorted(values * 2)
+
+
+def test_a_stopped_member_does_not_read_and_after_its_expiry_a_tool_can_commit(shop, monkeypatch):
+    monkeypatch.setattr(Confluent, "settings", {"group.instance.id": "first"})  # It stays in the group.
+    with polled_in_thread(start(Confluent, shop)):
+        shop.wait_until_reading("billing", **LONG)
+    with pytest.raises(TimeoutError, match=r"has not fetched orders-0.*expire"):
+        shop.wait_until_reading("billing", timeout=0)
+    shop.expire("billing", wait=False)
+    commit(shop.bootstrap_servers, 0)
+    assert shop.committed("billing") == {("orders", 0): 0}
+
+
+@pytest.mark.parametrize("kind", [ConsumerProtocol, Queue])
+def test_a_redelivery_skips_no_record(shop, kind):
+    with closing(start(kind, shop)) as consumer:
+        waiting = {"meanwhile": consumer.poll, **LONG}
+        shop.wait_until_reading("billing", **waiting)
+        for values in ("abc", "def"):  # Without a commit, and with one.
+            records = [shop.produce("orders", value) for value in values]
+            shop.redeliver("billing", since=records[-1], **waiting)
+            shop.wait_until_consumed("orders", "billing", **waiting)
+        assert set(consumer.values) == {value.encode() for value in "abcdef"}
+
+
+def test_the_fetches_of_an_earlier_reader_do_not_count(shop):
+    with closing(Consumer({"bootstrap.servers": shop.bootstrap_servers, "group.id": "cache"})) as reader:
+        shop.produce("orders", "before")
+        reader.assign([TopicPartition("orders", index, 0) for index in range(3)])
+        wait_until(lambda: reader.poll(0.05) is not None)
+        shop.fail("OffsetFetch", "COORDINATOR_LOAD_IN_PROGRESS", group="billing", times=None)
+        with polled_in_thread(start(Confluent, shop)) as consumer:
+            shop.delay("Heartbeat", 0, group="billing").wait(**LONG)
+            with pytest.raises(TimeoutError, match="group billing"):
+                shop.wait_until_reading("billing", timeout=1)
+            shop.clear_faults()
+            shop.wait_until_reading("billing", **LONG)
+            values = deliver(shop, "first")
+            assert sorted(consumer.values) == values
+
+
+def test_a_later_reader_does_not_move_the_start_of_a_redelivery(shop):
+    shop.produce("orders", "before")
+    commit(shop.bootstrap_servers, 0, "check")
+    with polled_in_thread(start(Confluent, shop)) as consumer:
+        shop.wait_until_reading("billing", **LONG)
+        values = deliver(shop, "first")
+        with polled_in_thread(start(Confluent, shop, "check")) as checker:
+            wait_until(lambda: b"before" in checker.values)
+        shop.redeliver("billing", **LONG)
+        shop.wait_until_consumed("orders", "billing", **LONG)
+        assert sorted(consumer.values) == sorted(values * 2)
+
+
+def test_a_group_reads_once_it_has_all_existing_topics_of_its_subscription(shop):
+    with polled_in_thread(ConsumerProtocol(shop.bootstrap_servers, "billing", ["^ord.*", "retries"])):
+        shop.wait_until_reading("billing", **LONG)
+        shop.create_topic("mail")
+        shop.wait_until_reading("billing", timeout=0)
+        shop.create_topic("orders2")
+        with pytest.raises(TimeoutError, match="group billing"):
+            shop.wait_until_reading("billing", timeout=0)
 
 
 def test_the_forms_for_coroutines(shop):
