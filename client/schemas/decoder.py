@@ -7,7 +7,7 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final, Self
 
 from client.errors import ClientError
-from client.schemas.errors import SerializationError, UnknownSchemaError
+from client.schemas.errors import SchemaLookupError, SerializationError
 from client.schemas.wire import MAGIC, Headers, SchemaId, Source, names_schema
 
 if TYPE_CHECKING:
@@ -82,9 +82,9 @@ class LenientDecoder:
 
     @property
     def serde(self) -> Serde:
-        """The `Serde`, which is created on first use. Raises UnknownSchemaError if there is no registry."""
+        """The `Serde`, which is created on first use. Raises SchemaLookupError if there is no registry."""
         if isinstance(self._serde_or_cause, str):
-            raise UnknownSchemaError(self._serde_or_cause)
+            raise SchemaLookupError(self._serde_or_cause)
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:

@@ -43,3 +43,7 @@ class UnknownSchemaError(SerializationError):
 
     It is also possible that the data has no schema, and only happens to look like Confluent's wire format.
     """
+
+
+class SchemaLookupError(UnknownSchemaError):
+    """It is unknown whether a schema exists, because there is no registry, or it is unreachable or refuses access."""

@@ -24,6 +24,7 @@ from client.schemas.cache import Cache
 from client.schemas.errors import (
     InvalidJsonError,
     RegistryRefusedError,
+    SchemaLookupError,
     SerializationError,
     UnknownSchemaError,
     UnusableSchemaError,
@@ -216,7 +217,9 @@ class Serde:
         now = self._clock()
         paid = max(self._misses_paid.get(source) or now, now)
         too_many = (paid - (MISSES_FREE - 1) * MISS_S, "too many records name schemas that the registry lacks")
-        for until, cause in (self._down, self._unknown.get((schema_id, source)) or (now, ""), too_many):
+        if now < self._down[0]:
+            raise SchemaLookupError(self._down[1])
+        for until, cause in (self._unknown.get((schema_id, source)) or (now, ""), too_many):
             if now < until:
                 raise UnknownSchemaError(cause)
         try:
@@ -233,7 +236,7 @@ class Serde:
                 self._down = (self._clock() + PAUSE_S, cause)
             if not is_unknown:
                 self._warn(failure)
-            raise UnknownSchemaError(cause) from None
+            raise (UnknownSchemaError if is_unknown or is_unusable else SchemaLookupError)(cause) from None
 
 
 def _no_such_schema(schema_id: SchemaId) -> str:

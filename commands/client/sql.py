@@ -19,7 +19,9 @@ REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=
 def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("query", help="one SELECT; each topic is a table, and latest.TOPIC has each key's last record")
     parser.add_argument("--into", metavar="FILE", help="write the result to a .parquet, .csv or .json file")
-    add_escape_option(parser)
+    add_escape_option(
+        parser, "in CSV, put ' before a cell such as =1+1 when writing, and remove it when reading (default: on)"
+    )
     parser.add_argument(
         "--type",
         type=_column_type,
@@ -29,7 +31,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         help="give a column or a nested field a SQL type, as in data.total=DOUBLE (repeatable)",
     )
     parser.add_argument(
-        "--allow-partial", action="store_true", help="only warn if a column that the query uses loses values"
+        "--allow-partial", action="store_true", help="only warn if a column that the query reads loses values"
     )
     parser.add_argument(
         "--memory", metavar="SIZE", default="512MB", help="DuckDB's memory, beyond which it uses $TMPDIR (512MB)"

@@ -12,7 +12,7 @@ from admin import formats
 from admin.columns import Data, Records
 from client.errors import ClientError
 from client.schemas.decoder import DecodedJson, LenientDecoder
-from client.schemas.errors import SerializationError, UnknownSchemaError
+from client.schemas.errors import SchemaLookupError, SerializationError, UnknownSchemaError
 from client.schemas.wire import Source
 from commands.records.options import CSV
 from commands.records.printer import Print
@@ -33,7 +33,10 @@ With it, errors that differ only in their numbers get a single warning.
 
 
 class RecordDecoder:
-    """Decodes consumed keys, values and headers for printing. Undecodable data stays as it is, with a warning."""
+    """Decodes consumed keys, values and headers for printing. Undecodable data stays as it is, with a warning.
+
+    But `--decode` fails if a record names a schema, and the registry is unavailable.
+    """
 
     def __init__(self, options: argparse.Namespace, *, uses_schemas: bool, is_copy: bool, quotes_text: bool) -> None:
         """Creates a decoder that follows the command-line `options`. Raises ClientError if `--decode` is given and no
@@ -50,6 +53,7 @@ class RecordDecoder:
         self._quotes_text = quotes_text
         self._decoder = LenientDecoder(self._open_serde)
         self._warned: set[str] = set()
+        self._registry_problem = ""
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
     def before(self, print_records: Print) -> Print:
@@ -98,6 +102,11 @@ class RecordDecoder:
         return value.encode() if is_bare else msgspec.json.encode(value)
 
     def _json_of(self, decoded: Decoded | SerializationError, source: Source, records: Records, at: int) -> Data:
+        if isinstance(decoded, SchemaLookupError) and self._options.decode:
+            raise ClientError(
+                f"The {source.part} at offset {records.offsets()[at]} of {records.partition} cannot be decoded. "
+                f"{self._registry_problem or decoded}"
+            )
         if isinstance(decoded, SerializationError):
             # Without `--decode`, a number that looks like an unknown id is no news.
             if self._options.decode or not isinstance(decoded, UnknownSchemaError):
@@ -118,7 +127,9 @@ class RecordDecoder:
             raise
 
     def _warn_about_registry(self, error: ClientError) -> None:
-        self._warn(f"names a schema, but {error}".translate(_WITHOUT_DIGITS), with_remedy(error))
+        self._registry_problem = with_remedy(error)
+        if not self._options.decode:  # It reports each record's problem itself.
+            self._warn(f"names a schema, but {error}".translate(_WITHOUT_DIGITS), self._registry_problem)
 
     def _warn_about(self, records: Records, at: int, part: str, predicate: str) -> None:
         if (kind := predicate.translate(_WITHOUT_DIGITS)) not in self._warned and len(self._warned) <= WARNINGS_MAX:

@@ -9,4 +9,5 @@ These modules decide the type of a column:
     unions.py      lays out unions, according to the uses that lineage.py finds in the query
     shapes.py      collects the types that occur
     columns.py     chooses a type, and warns where values differ from it
+    losses.py      decides whether the query reads a value that its column lacks
 """

@@ -2,9 +2,9 @@
 
 A field may hold numbers in most records, but `true` in a few. Such rare values of a different type are called outliers
 (`fields.is_few` decides what is rare). The column gets the field's usual type, and the outliers become NULL. That
-is a loss, which fails the query. But among numbers, a string such as "10" is converted, and is no outlier. DuckDB's
-`json_transform` would silently convert outliers instead, for example `true` to 1. So a field with outliers is extracted
-as JSON first, and then converted by a separate expression.
+is a loss, which fails a query that reads them. But an outlier such as "10" among numbers, or 10 among strings, is
+converted. DuckDB's `json_transform` would silently convert all outliers, for example `true` to 1. So a field with
+outliers is extracted as JSON first, and then converted by a separate expression.
 
 If field names differ only in letter case, the column gets the more frequent spelling.
 
@@ -19,12 +19,11 @@ from collections.abc import Callable, Collection
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
-from functools import partial
 from typing import Any, Final, NamedTuple
 
 from client.errors import ClientError
 from commands.sql import scalar_types
-from commands.sql.fields import FieldCounter, FieldPath, is_few
+from commands.sql.fields import FieldCounter, FieldPath, Loss, is_few
 from commands.sql.shapes import DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
 from commands.sql.store import FIELDS
 from commands.sql.syntax import quote
@@ -82,8 +81,7 @@ class ColumnPlanner:
         The condition is true for the field's normal values, and false for its outliers.
         """
         self.warnings: list[str] = []
-        self.losses: list[str] = []
-        """Descriptions of the values that are missing from the columns which the query uses."""
+        self.losses: list[Loss] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
         """Chooses a typed column for each field of the loaded values. `root` describes the shape of these values.
@@ -119,43 +117,37 @@ class ColumnPlanner:
             return self._plan_kind(kinds[0], shape, path) if kinds else _JSON
         if not self._is_used(*path.names):
             return _JSON
-        string_types = self._types_of_numeric_strings(shape, path)
-        kind_of = partial(_kind_of_json, shape=shape, converts_strings=bool(string_types))
-        if not (kind := self._choose_kind(shape, path, kinds, kind_of("j"))):
+        if not (kind := self._choose_kind(shape, path, kinds)):
             return _JSON
-        self._usual[path] = f"{kind_of('j')} = '{kind}'"
-        if kind == "number":
-            inner = self._plan_number(shape.number_types | string_types, path)
+        usual = self._usual[path] = _fits_kind("j", shape, kind)
+        text = f"of {path} with a type other than {kind}: NULL in that column"
+        if kind == "object" and self._wants_fields(path):  # Other values have no fields that the query could miss.
+            self._warn(self._counter.count(path, f"not {usual}"), text)
         else:
-            inner = self._plan_kind(kind, shape, path)
-        return Column("JSON", self._bind(lambda j: f"if({kind_of(j)} = '{kind}', {inner.of_json(j)}, null)"))
+            self._add_loss(path, path, f"not {usual}", text)
+        if kind == "number" and shape.has_strings:
+            found = self._counter.count_by(path, f"if(json_type(j) = 'VARCHAR', {scalar_types.NUMERIC_TYPE}, null)")
+            shape = replace(shape, number_types=shape.number_types | set(filter(None, found)))
+        inner = self._plan_kind(kind, shape, path)
+        return Column("JSON", self._bind(lambda j: f"if({_fits_kind(j, shape, kind)}, {inner.of_json(j)}, null)"))
 
-    def _types_of_numeric_strings(self, shape: Shape, path: FieldPath) -> set[str]:
-        """Returns the SQL types of the strings that are numbers, if they and the real numbers are most of a field."""
-        if shape.is_union or not (shape.number_types and shape.has_strings):
-            return set()
-        kind = _kind_of_json("j", shape, converts_strings=False)
-        type_ = f"if({kind} = 'string', {scalar_types.TYPE_OF_NUMERIC_TEXT}, null)"
-        counts = self._counter.count_by(path, f"coalesce({type_}, {kind})")
-        types = counts.keys() & scalar_types.NUMBER_FORMS
-        return types if 2 * sum(counts[each] for each in (*types, "number")) > counts.total() else set()
+    def _wants_fields(self, path: FieldPath) -> bool:
+        return self._usage.steps_into(path.names[-1]) and path.names[-1].lower() not in self._usage.whole
 
-    def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str], kind_of_j: str) -> str | None:
+    def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
         """Chooses one kind of value, such as `number` or `object`, for the column of a field that has several kinds.
 
         Normally the most frequent kind is chosen, and values of other kinds become NULL. Returns None if no kind can be
         chosen, for example because too many values would become NULL. The column then gets the SQL type JSON.
         """
-        counts = self._counter.count_by(path, kind_of_j)
+        counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:
             return kinds[0]
-        name, [(kind, _)] = path.names[-1], counts.most_common(1)
-        wants_fields = "object" in counts and self._usage.steps_into(name) and name.lower() not in self._usage.whole
+        [(kind, _)] = counts.most_common(1)
+        wants_fields = "object" in counts and self._wants_fields(path)
         kind = "object" if wants_fields else kind
         odd = counts.total() - counts[kind]
         if kind in kinds and (not odd or wants_fields or (is_few(odd, counts.total()) and not shape.is_union)):
-            # Only an object has fields, so the query misses nothing in the other values.
-            self._warn(odd, f"of {path} with a type other than {kind}: NULL in that column", is_loss=not wants_fields)
             return str(kind)
         found = ", ".join(pluralize(count, each) for each, count in counts.most_common())
         example = DOUBLE if "number" in counts else TEXT
@@ -169,7 +161,7 @@ class ColumnPlanner:
         if kind == "boolean":
             return Column("BOOLEAN")
         if kind == "number":
-            return self._plan_number(shape.number_types, path)
+            return self._plan_number(shape, path)
         if kind == "string":
             return self._plan_string(shape, path)
         if kind == "array":
@@ -195,8 +187,8 @@ class ColumnPlanner:
             )
         return _JSON
 
-    def _plan_number(self, types: set[str], path: FieldPath) -> Column:
-        type_ = scalar_types.choose_number_type(types, path, self._counter)
+    def _plan_number(self, shape: Shape, path: FieldPath) -> Column:
+        type_ = scalar_types.choose_number_type(shape.number_types, path, self._counter)
         if type_ is None and self._is_used(*path.names):
             self.warnings.append(
                 f"no SQL type holds all numbers of {path}, so they are rounded to DOUBLE. "
@@ -238,10 +230,12 @@ class ColumnPlanner:
         if self._is_used(*path.names) and (misfit := scalar_types.describe_misfit(type_)):
             condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
             condition = f"({condition}) and {self._usual.get(path, 'true')}"
+            text = f"of {path} cannot be converted to {type_} exactly: NULL or rounded"
             count = self._counter.count(path, condition)
-            lost = f"{condition} and {scalar_types.describe_loss(type_, is_cell=self._origin is Origin.CSV_FILE)}"
-            is_loss = bool(count and not is_chosen and self._counter.count(path, lost))
-            self._warn(count, f"of {path} cannot be converted to {type_} exactly: NULL or rounded", is_loss=is_loss)
+            if count and not is_chosen:
+                lost = scalar_types.describe_loss(type_, is_cell=self._origin is Origin.CSV_FILE)
+                count -= self._add_loss(path, path, f"{condition} and {lost}", text)
+            self._warn(count, text)
         if type_ == TEXT or type_.startswith("DECIMAL") or _is_nested(type_):
             return Column(type_)  # On its way through text, a number with a fraction would become a DOUBLE.
         return Column(TEXT, lambda text: f"try_cast({scalar_types.cast_input(text, type_)} as {type_})")
@@ -289,21 +283,30 @@ class ColumnPlanner:
             if is_usable and (len(names) == 1 or not self._is_used(*path.names, folded)):
                 chosen.append(names[0])
             elif self._is_used(*path.names, folded):
-                counts = {
-                    name: self._counter.count(path, f"list_contains(json_keys(j), {_string(name)})") for name in names
-                }
+                has_name = {name: f"list_contains(json_keys(j), {_string(name)})" for name in names}
+                counts = {name: self._counter.count(path, condition) for name, condition in has_name.items()}
                 if is_usable:
                     chosen.append(max(names, key=lambda name: (counts[name], name in self._usage.spellings)))
                     del counts[chosen[-1]]
                 for name, count in counts.items():
                     field_ = quote(str(path.field(name)))
                     text = f"with the field {field_}, whose name is empty or already in use: it has no column"
-                    self._warn(count, text, is_loss=bool(is_usable))
+                    if is_usable:
+                        self._add_loss(path.field(name), path, has_name[name], text)
+                    else:
+                        self._warn(count, text)
         return chosen
 
-    def _warn(self, count: int, text: str, *, is_loss: bool = False) -> None:
+    def _warn(self, count: int, text: str) -> None:
         if count:
-            (self.losses if is_loss else self.warnings).append(f"{pluralize(count, 'value')} {text}")
+            self.warnings.append(f"{pluralize(count, 'value')} {text}")
+
+    def _add_loss(self, lacking: FieldPath, path: FieldPath, condition: str, text: str) -> int:
+        """Records a loss in the field `lacking` for each value at `path` that meets `condition`. Returns how many."""
+        loss = Loss((str(lacking),), text, lambda counter: counter.count(path, condition))
+        if count := loss.count(self._counter):
+            self.losses.append(loss)
+        return count
 
     def _for_each(self, convert: Callable[[str], str]) -> Callable[[str], str]:
         self._variables += 1
@@ -319,13 +322,19 @@ class ColumnPlanner:
         return lambda value: f"{each(f'[{value}]')}[1]"
 
 
-def _kind_of_json(value: str, shape: Shape, *, converts_strings: bool) -> str:
+def _kind_of_json(value: str, shape: Shape) -> str:
     """Returns an SQL expression for the kind of a JSON value: `object`, `array`, `boolean`, `string` or `number`."""
-    is_number = f"try_cast({value} ->> '$' as double) is not null" if shape.has_decimals else "false"
-    if converts_strings:
-        is_number += f" or regexp_full_match({value} ->> '$', '{scalar_types.NUMBER_FORMS[DOUBLE]}')"
+    is_decimal = f"try_cast({value} ->> '$' as double) is not null" if shape.has_decimals else "false"
     return f"""case json_type({value}) when 'OBJECT' then 'object' when 'ARRAY' then 'array' when 'BOOLEAN'
-        then 'boolean' when 'VARCHAR' then if({is_number}, 'number', 'string') else 'number' end"""
+        then 'boolean' when 'VARCHAR' then if({is_decimal}, 'number', 'string') else 'number' end"""
+
+
+def _fits_kind(value: str, shape: Shape, kind: str) -> str:
+    """Returns an SQL condition that is true if a JSON value is of `kind`, or can be converted to it."""
+    found = _kind_of_json(value, shape)
+    if kind == "number":
+        return f"({found} = 'number' or regexp_full_match({value} ->> '$', '{scalar_types.NUMBER_FORMS[DOUBLE]}'))"
+    return f"({found} in ('string', 'number'))" if kind == "string" else f"({found} = '{kind}')"
 
 
 def _kinds_of(shape: Shape) -> list[str]:

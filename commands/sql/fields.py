@@ -6,12 +6,14 @@ The counts are used to choose the field's SQL type, and to write warnings.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import duckdb
 
 from commands.sql.store import FIELDS
 from commands.sql.syntax import quote
+from common.quantities import pluralize
 
 
 class FieldPath(NamedTuple):
@@ -63,6 +65,27 @@ class FieldCounter:
 
     def count_rows(self, condition: str) -> int:
         return int(self._db.execute(f"select count(_value) from {self._table} where {condition}").fetchall()[0][0])
+
+
+class Loss(NamedTuple):
+    """Values that are missing from a table's columns."""
+
+    fields: tuple[str, ...]
+    """The columns or nested fields that lack them, such as `customer.city`."""
+    text: str
+    count: Callable[[FieldCounter], int]
+    """Counts them in some of the table's rows."""
+    noun: str = "value"
+
+    def affects(self, field: str) -> bool:
+        """Whether `field` is one of `fields`, contains one, or is nested in one."""
+        # DuckDB's plan lists each line of a name separately.
+        lines = (f"{line.strip().lower()}." for each in self.fields for line in each.split("\n"))
+        other = f"{field.strip().lower()}."
+        return field in self.fields or any(each.startswith(other) or other.startswith(each) for each in lines)
+
+    def describe(self, count: int) -> str:
+        return f"{pluralize(count, self.noun)} {self.text}"
 
 
 def is_few(count: int, total: int) -> bool:

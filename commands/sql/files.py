@@ -54,7 +54,7 @@ def is_file(name: str) -> bool:
     return Path(name).suffix.lower() in _ORIGINS and Path(name).is_file()
 
 
-def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
+def load_file(context: Context, name: str, *, unescapes_formulas: bool) -> tuple[Table, list[str]]:
     """Loads a CSV or JSON file as a table, and returns the table and any warnings.
 
     If the parsers of the `produce` command reject the file, DuckDB's own reader is used instead, with a warning.
@@ -65,7 +65,7 @@ def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
         with _File(io.FileIO(name)) as file:
             lines = lines_of(as_utf8(file, None, is_text=True))
             values = (
-                _read_rows(table, context, CsvTable(lines, warn=warnings.append))
+                _read_rows(table, context, CsvTable(lines, unescapes_formulas=unescapes_formulas, warn=warnings.append))
                 if origin is Origin.CSV_FILE
                 else _read_values(lines)
             )
@@ -84,7 +84,7 @@ def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
         context.workspace.db.execute(f"create view {quote(name)} as from {source}")
         return table, [f"{cause}. So {_GUESS}. To control that, call {reader}() with options"]
     table.publish()
-    return table, [*(each.partition(", unless --")[0] for each in warnings), *table.describe_problems()]
+    return table, [*(each.partition(", unless --keep-crlf")[0] for each in warnings), *table.describe_problems()]
 
 
 def _read_rows(table: Table, context: Context, rows: CsvTable) -> Iterator[bytes | None]:

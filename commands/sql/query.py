@@ -28,6 +28,7 @@ from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
 from commands.sql.files import describe_guesses, is_file, load_file
 from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
+from commands.sql.losses import describe_losses
 from commands.sql.output import FORMATS, print_result, write_result
 from commands.sql.scan import describe_open_transactions, find_ranges, scan
 from commands.sql.store import CHUNK_ROWS, Workspace
@@ -134,12 +135,12 @@ class _Loader:
         return query.text
 
     def _check_losses(self, query: Query) -> None:
-        losses = [f"{table.name}: {each}" for table in self._tables for each in table.describe_losses()]
-        if losses and not (self._options.allow_partial or query.is_describe):
+        losses = list(describe_losses(self._db, query, self._tables))
+        if losses and not self._options.allow_partial:
             lines = "\n  ".join(["The result would be wrong, because columns would lose values:", *map(escape, losses)])
             raise ClientError(
-                f"{lines}\nChoose a column's type, as in `--type COLUMN=VARCHAR`, or accept the loss with "
-                "--allow-partial."
+                f"{lines}\nAccept the loss with --allow-partial. For values of another type, you can also choose the "
+                "column's type, as in `--type COLUMN=VARCHAR`."
             )
         self._warnings += losses
 
@@ -147,7 +148,7 @@ class _Loader:
         names = {each["table_name"] for each in query.tables}
         files = set(filter(is_file, names))
         for name in sorted(files):
-            table, warnings = load_file(context, name)
+            table, warnings = load_file(context, name, unescapes_formulas=self._options.escape_formulas is not False)
             self._tables.append(table)
             self._warn(name, warnings)
         parquet = {name for name in names if name.lower().endswith(".parquet") and Path(name).is_file()}

@@ -44,7 +44,7 @@ NUMBER_FORMS: Final = {
     WIDE: " *-?[1-9][0-9]* *",
     DOUBLE: r" *-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)? *",
 }
-TYPE_OF_NUMERIC_TEXT: Final = "case {} end".format(
+NUMERIC_TYPE: Final = "case {} end".format(
     " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in NUMBER_FORMS.items())
 )
 """An SQL expression for the type of the number in the string `x`. It is NULL for other strings, including 007."""

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import chain
 from typing import Any, Final, TypeAlias
 
 import duckdb
@@ -21,6 +22,7 @@ Node: TypeAlias = dict[str, Any]
 
 _NO_LIMIT: Final = 2**62
 _DASHED_TABLE: Final = re.compile(r"\b(?:from|join|describe|summarize)\s+(?:latest\.)?([\w.]+-[\w.-]+)", re.IGNORECASE)
+_VOLATILE: Final = re.compile(r".*random.*|uuid(v[47])?")
 _SIDES: Final = {"COMPARE_EQUAL": (True, True), "COMPARE_GREATERTHAN": (True, False), "COMPARE_LESSTHAN": (False, True)}
 """For each comparison operator, the bounds that `column OPERATOR constant` puts on the column.
 
@@ -67,6 +69,11 @@ def literal_of(node: Node) -> str:
     return str(node.get("literal", {}).get("text", ""))
 
 
+def is_stable(tree: object) -> bool:
+    """Whether expressions give the same result outside of their query, and each time that they are evaluated."""
+    return not any(each.get("class") == "SUBQUERY" or calls(each, _VOLATILE) for each in walk(tree))
+
+
 class Query:
     def __init__(self, db: duckdb.DuckDBPyConnection, text: str) -> None:
         self._db = db
@@ -81,7 +88,6 @@ class Query:
             if each["show_type"] == "SHOW"
         ]
         self.table_functions = [each["function"] for each in self.nodes if each.get("type") == "TABLE_FUNCTION"]
-        self.is_describe = any(each.get("type") == "SHOW_REF" and each["show_type"] != "SUMMARY" for each in self.nodes)
         self.lists_tables = any(each["show_type"] != "SHOW" for each in shown) or any(
             each["schema_name"].lower() == "information_schema" for each in self.tables
         )
@@ -94,6 +100,15 @@ class Query:
         for each in call["arguments"]:
             yield (each["name"] or each["expression"].get("left", {}).get("column_names", [""])[0]).lower()
 
+    def find_conditions(self, table: Node) -> Iterator[Node]:
+        """Yields the conditions that AND joins in the WHERE clause of a SELECT that reads only `table`."""
+        select = next((each for each in self.nodes if each.get("from_table") is table), {})
+        return _split_conjunction(None if table["column_name_alias"] else select.get("where_clause"))
+
+    def format(self, expression: Node) -> str:
+        """Returns an expression as SQL."""
+        return self._unparse({**self._parse("select 1"), "select_list": [expression]}).removeprefix("SELECT ")
+
     def find_bounds(self, table: Node) -> Bounds:
         """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.
 
@@ -104,11 +119,8 @@ class Query:
         - It belongs to a SELECT that reads no other table.
         """
         bounds = Bounds()
-        select = next((each for each in self.nodes if each.get("from_table") is table), {})
         alias = (table["alias"] or table["table_name"]).lower()
-        for column, lows, highs in _find_comparisons(
-            None if table["column_name_alias"] else select.get("where_clause")
-        ):
+        for column, lows, highs in chain.from_iterable(map(_find_comparisons, self.find_conditions(table))):
             *prefix, name = (each.lower() for each in column.get("column_names", [""]))
             if name in bounds.low and prefix in ([], [alias]):
                 cast = "epoch_ms(({})::timestamptz)" if name == "_time" else "({})::bigint"
@@ -132,6 +144,16 @@ class Query:
             and not any(each.get("class") == "WINDOW" or each.get("sample") for each in self.nodes)
         )
 
+    def find_row_limit(self) -> int | None:
+        """Returns LIMIT plus OFFSET, if the query only lists columns of the first rows that meet its WHERE clause."""
+        selected = walk(self._root.get("select_list"))
+        if not self.has_plain_limit or any(each.get("class") not in (None, "STAR", "COLUMN_REF") for each in selected):
+            return None
+        [clause] = self._root["modifiers"]
+        if not clause["limit"] or clause["limit_type"] != "ROW_COUNT" or self.tables[0]["column_name_alias"]:
+            return None
+        return sum(self._evaluate(list(filter(None, (clause["limit"], clause["offset"]))), "({})::bigint")) or None
+
     def has_enough_rows(self) -> bool:
         """Whether the records loaded so far are enough for the query to return as many rows as its LIMIT allows."""
         select = self._root
@@ -154,9 +176,9 @@ class Query:
         `cast` is the SQL that converts an expression to an integer, such as `({})::bigint`. Returns an empty list if
         any expression is not constant, cannot be evaluated, or is NULL.
         """
-        if any(each.get("class") == "SUBQUERY" or each.get("function_name") == "random" for each in walk(expressions)):
+        if not is_stable(expressions):
             return []
-        texts = [self._unparse({**self._parse("select 1"), "select_list": [each]}) for each in expressions]
+        texts = list(map(self.format, expressions))
         try:
             values = [self._db.execute(f"select {cast.format(text)}").fetchall()[0][0] for text in texts]
         except duckdb.Error:
@@ -178,7 +200,15 @@ class Query:
         return str(self._db.execute("select json_deserialize_sql(?)", [tree]).fetchall()[0][0])
 
 
-def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node], list[Node]]]:
+def _split_conjunction(condition: Node | None) -> Iterator[Node]:
+    if condition and condition["type"] == "CONJUNCTION_AND":
+        for each in condition["children"]:
+            yield from _split_conjunction(each)
+    elif condition:
+        yield condition
+
+
+def _find_comparisons(condition: Node) -> Iterator[tuple[Node, list[Node], list[Node]]]:
     """Yields (expression, lows, highs) for each comparison that a WHERE condition requires.
 
     `lows` are lower bounds of the expression, and `highs` are upper bounds. For example, `x > 3` gives (x, [3], []).
@@ -186,13 +216,8 @@ def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node]
     An IN list gives several bounds: `x in (1, 5)` gives (x, [1, 5], [1, 5]). Only the smallest of `lows` and the
     largest of `highs` are certain to hold. Here, x is between 1 and 5.
     """
-    if condition is None:
-        return
     kind = condition["type"].removesuffix("OREQUALTO")
-    if kind == "CONJUNCTION_AND":
-        for each in condition["children"]:
-            yield from _find_comparisons(each)
-    elif kind == "COMPARE_BETWEEN":
+    if kind == "COMPARE_BETWEEN":
         yield condition["input"], [condition["lower"]], [condition["upper"]]
     elif kind == "COMPARE_IN":
         column, *values = condition["children"]

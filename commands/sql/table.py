@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -12,14 +13,15 @@ import msgspec
 from admin.columns import Data
 from commands.sql import scalar_types, shapes
 from commands.sql.columns import ColumnPlanner, Origin, TypeOptions
-from commands.sql.fields import FieldCounter
+from commands.sql.fields import FieldCounter, Loss
 from commands.sql.store import RowStore, Workspace
 from commands.sql.syntax import quote
 from commands.sql.usage import Usage
-from common.quantities import pluralize
 
 META: Final = ("_partition", "_offset", "_time", "_key", "_value", "_headers")
 _OBJECT: Final = msgspec.json.Decoder(dict)
+_STRING_OR_NON_FINITE: Final = re.compile(rb'("(?:[^"\\]++|\\.)*+"?)|\b(?:NaN|Infinity)\b')
+_IS_UNREADABLE: Final = "not is_object and _value not in ('', 'null')"
 
 
 class Context(NamedTuple):
@@ -46,8 +48,10 @@ class Table:
         self._check = shapes.compile_check(self.shape)
         self._misses = 0
         self._warnings: list[str] = []
-        self._losses: list[str] = []
+        self.losses: list[Loss] = []
         self._source = ""
+        self._columns = ""
+        self._schemas = ["main"]
 
     def all_fit(self, values: list[Data]) -> bool:
         """Whether all values are JSON objects whose fields and types this table has already seen.
@@ -72,33 +76,44 @@ class Table:
         try:
             shapes.add_value(self.shape, _OBJECT.decode(value), self._context.usage)
         except (ValueError, RecursionError):
-            return False
+            # Python writes NaN and Infinity, which are not JSON. DuckDB reads them like any other DOUBLE.
+            if b"NaN" not in value and b"Infinity" not in value:
+                return False
+            finite = _STRING_OR_NON_FINITE.sub(lambda found: found[1] or b"0.5", value)
+            return finite != value and self.inspect(finite)
         self._misses += 1
         # Compiling costs as much as hundreds of records, and a topic whose every record is new would gain nothing.
         if self._misses.bit_count() == 1 or self._misses % 2048 == 0:
             self._check = shapes.compile_check(self.shape)
         return True
 
-    def publish(self) -> tuple[str, str]:
-        """Creates or updates the table's view, so that the query sees the values added so far.
-
-        Returns two pieces of SQL: the view's whole SELECT statement, and the source in that statement's FROM clause.
-        """
+    def publish(self) -> None:
+        """Creates or updates the table's views, so that the query sees the values added so far."""
         db, source = self._context.workspace.db, self.store.flush()
         counter = FieldCounter(db, source)
         planner = ColumnPlanner(self.name, self._origin, counter, self._context.usage, self._context.types)
         fields = planner.plan(self.shape, META if self._meta else ())
-        self._warnings, self._losses, self._source = planner.warnings, planner.losses, source
-        if fields and (count := counter.count_rows("not is_object")):
-            self._warnings.insert(0, f"{pluralize(count, 'value')} with no JSON object: NULL in all fields")
-        columns = [f"unnest({fields})"] * bool(fields) + self._meta
-        select = f"select {', '.join(columns or ['null as _value'])} from {source}"
-        db.execute(f"create or replace view main.{quote(self.name)} as {select}")
-        return select, source
+        self._warnings, self.losses, self._source = planner.warnings, planner.losses, source
+        if fields and counter.count_rows(_IS_UNREADABLE):
+            names = tuple(name for name in self.shape.fields or () if name.lower() not in self._meta)
+            text = "with no JSON object: NULL in all fields"
+            self.losses.insert(0, Loss(names, text, lambda rows: rows.count_rows(_IS_UNREADABLE)))
+        self._columns = ", ".join([f"unnest({fields})"] * bool(fields) + self._meta) or "null as _value"
+        for schema in self._schemas:
+            db.execute(f"create or replace view {schema}.{quote(self.name)} as {self._select(schema, self._columns)}")
 
-    def describe_losses(self) -> Iterator[str]:
-        """Yields descriptions of the values that are missing from the columns which the query uses."""
-        yield from self._losses
+    def select_rows(self, schema: str, alias: str, conditions: Sequence[str] = (), limit: int | None = None) -> str:
+        """Returns an SQL table expression for the stored rows behind those rows of a view that meet all `conditions`.
+
+        The conditions refer to the view as `alias`. With a `limit`, only the first of those rows are included.
+        """
+        rows = self._select(schema, f'{self._columns}, struct_pack(_value, is_object, resolved) as "stored row"')
+        where = " and ".join(f"({each})" for each in conditions) or "true"
+        return f'(select unnest("stored row") from ({rows}) {quote(alias)} where {where} limit {limit or "all"})'
+
+    def _select(self, schema: str, columns: str) -> str:
+        """Returns the SELECT statement of the table's view in `schema`."""
+        return f"select {columns} from {self._source}"
 
     def describe_problems(self) -> Iterator[str]:
         """Yields the warnings about this table. For example, a column's SQL type may be unable to represent all loaded

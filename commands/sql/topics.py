@@ -13,11 +13,12 @@ import msgspec
 from admin.columns import Data, FetchedRecords
 from client.errors import ClientError
 from client.schemas.decoder import LenientDecoder
-from client.schemas.errors import SerializationError
+from client.schemas.errors import SchemaLookupError, SerializationError
 from client.schemas.serde import Decoded
 from client.schemas.wire import Headers, SchemaId, Source, schema_header
 from commands.sql import shapes
 from commands.sql.columns import Origin
+from commands.sql.fields import Loss
 from commands.sql.history import History
 from commands.sql.resolution import Resolution
 from commands.sql.syntax import quote
@@ -44,13 +45,10 @@ class TopicTable(Table):
         """
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
+        self._failed_lookups: Counter[str] = Counter()
         self._versions_error: ClientError | None = None
         self._has_decoded_keys = False
-        self._source = ""
-        """The SQL expression for the topic's loaded rows, for use in a FROM clause.
-
-        Empty until the topic's SQL view has been created.
-        """
+        self._schemas += ["latest"] * has_latest
         self._partitions: set[int] = set()
         self.count = 0
 
@@ -77,30 +75,27 @@ class TopicTable(Table):
         self.store.add(columns)
         self.count += len(values)
 
-    def publish(self) -> tuple[str, str]:
-        select, source = super().publish()
-        self._source = source
-        if self._has_latest:
-            # A key is in several partitions after partitions were added. Offsets order one partition, times all.
-            self._context.workspace.db.execute(f"""create or replace view latest.{quote(self.name)} as {select}
-                where _value is not null and (_partition, _offset) in (
-                    select unnest(arg_max((p, o), (coalesce(t, '-infinity'), p))) from (
-                        select key_bytes, _partition p, max(_offset) o, arg_max_null(_time, _offset) t from {source}
-                        where key_bytes is not null group by all) group by key_bytes)""")
-        return select, source
+    def publish(self) -> None:
+        super().publish()
+        self.losses += map(self._loss_of_lookups, self._failed_lookups)
 
-    def describe_losses(self) -> Iterator[str]:
-        yield from self._describe_undecoded(are_lost=True)
-        yield from super().describe_losses()
+    def _loss_of_lookups(self, part: str) -> Loss:
+        text = "not decoded, because the Schema Registry is unavailable"
+        return Loss((f"_{part}",), text, lambda _: self._failed_lookups[part], part)
 
-    def _describe_undecoded(self, *, are_lost: bool) -> Iterator[str]:
-        uses_fields = any(self._context.usage.uses([name]) for name in self.shape.fields or ())
-        for (part, cause), count in self._undecoded.items():
-            if are_lost == (part == "value" and uses_fields):
-                yield f"{pluralize(count, part)} not decoded{cause}"
+    def _select(self, schema: str, columns: str) -> str:
+        select = super()._select(schema, columns)
+        if schema != "latest":
+            return select
+        # A key is in several partitions after partitions were added. Offsets order one partition, times all.
+        return f"""{select} where _value is not null and (_partition, _offset) in (
+            select unnest(arg_max((p, o), (coalesce(t, '-infinity'), p))) from (
+                select key_bytes, _partition p, max(_offset) o, arg_max_null(_time, _offset) t from {self._source}
+                where key_bytes is not null group by all) group by key_bytes)"""
 
     def describe_problems(self) -> Iterator[str]:
-        yield from self._describe_undecoded(are_lost=False)
+        for (part, cause), count in self._undecoded.items():
+            yield f"{pluralize(count, part)} not decoded{cause}"
         if self._versions_error and len(self._resolutions) > 1:
             yield (
                 f"defaults and aliases are not applied, because the schema versions are unknown: {self._versions_error}"
@@ -189,6 +184,8 @@ class TopicTable(Table):
         found = self._decoder.decode(data, self._sources[part], headers)
         if not isinstance(found, SerializationError):
             return found
+        if isinstance(found, SchemaLookupError):
+            self._failed_lookups[part] += 1
         cause = f": {found}"
         self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
         return None

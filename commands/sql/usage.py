@@ -112,7 +112,7 @@ def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
         if each.get("class") and each.get("alias"):
             aliases.setdefault(each["alias"].lower(), []).append(each)
     for each in nodes:
-        for *prefixes, last in _find_references(each):
+        for *prefixes, last in find_references(each):
             usage.spellings.update(prefixes, [last])
             usage.prefixes.update(map(str.lower, prefixes))
             usage.steps.update(pairwise(map(str.lower, (*prefixes, last))))
@@ -133,7 +133,7 @@ def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
     return usage
 
 
-def _find_references(node: Node) -> Iterator[list[str]]:
+def find_references(node: Node) -> Iterator[list[str]]:
     yield from filter(None, [node.get("column_names")])
     yield from ([name] for name in node.get("using_columns", ()))
     if node.get("class") == "FUNCTION" and len(path := node["qualified_name"]["path"]) > 1:

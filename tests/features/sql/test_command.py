@@ -34,8 +34,8 @@ def test_types_come_from_all_values(sql):
 def test_values_and_fields_that_do_not_fit_are_counted(sql):
     odd = [b"plain", b"[1]", b'{"n": ', b'{"x": "\xff"}', b"", b"\0\0\0\x7f\x7fx"]
     sql.fill("odd", [b'{"n": 1, "id": 1, "ID": 2, "_time": 3}', b' {"n": 2, "a\\"b": 1}', None, *odd])
-    assert sql.partial_rows("select count(*), sum(n), count(_value) from (from odd)") == [[9, 3, 8]]
-    assert "odd: 6 values with no JSON object" in sql.errors
+    assert sql.partial_rows("select count(*), sum(n), count(_value), sum(id) from (from odd)") == [[9, 3, 8, 1]]
+    assert "odd: 5 values with no JSON object" in sql.errors
     assert "odd: 1 value not decoded" in sql.errors
     assert [f'1 value with the field "{name}"' in sql.errors for name in ("id", "ID", "_time")] == [False, True, True]
 

@@ -112,6 +112,7 @@ def test_formulas_are_escaped_unless_that_is_turned_off(sql, tmp_path):
     assert list(csv.reader(file.read_text().splitlines(True))) == [["@a", *"bcde"], row, row]
     assert sql.run(query, "--into", file)[0] == 0 and sql.errors.count("--no-escape-formulas") == 1
     assert sql.rows(f"""select "@a" from '{file}'""") == [["=1+1"]] * 2
+    assert sql.rows(f"""select "'@a" from '{file}'""", "--no-escape-formulas") == [["'=1+1"]] * 2
     row[0], row[4] = "'=1+1", "'+A1,\""
     assert list(csv.reader(file.read_text().splitlines(True))) == [["'@a", *"bcde"], row, row]
     assert sql.run(query, "--escape-formulas")[0] == 1

@@ -116,7 +116,7 @@ def test_a_few_odd_records_do_not_change_the_answers_about_the_others(sql, seed)
             [
                 (record, "n", draw.choice([odd, "5 million"]), "n"),
                 (record["data"], "x", draw.choice([odd, "0x1e9"]), "x"),
-                (record["data"]["items"][0], "s", draw.choice([odd, 7]), "s"),
+                (record["data"]["items"][0], "s", odd, "s"),
                 (record["data"], "items", "B", "s"),
                 (record, "data", draw.choice(["text", 5, []]), "xs"),
                 (records, at, draw.choice(["text", [1]]), "nxs"),

@@ -16,7 +16,7 @@ def test_odd_values_at_any_depth_are_null_and_counted(sql):
     fill(sql, "nested", *usual, {"data": "text"}, {"data": {"n": "many", "tags": [True, 7], "on": 1, "name": 5}})
     found = sql.partial_rows("select max(data.n), max(list_max(data.tags)), count(data.on), max(data.name) from nested")
     assert found == [[100, 100, 3, "a"]]
-    assert sql.errors.count("1 value of data") == 5
+    assert sql.errors.count("1 value of data") == 4
     assert sql.partial_rows("select data is null from nested where _offset = 3") == [[True]]
     assert sql.partial_rows("select min(data.n) from nested") == [[9]] and "data.name" not in sql.errors
 
@@ -36,7 +36,7 @@ def test_a_mixed_column_gets_a_warning_whose_option_works(sql):
     fill(sql, "mixed", *({"a": {"n": n}, "b": 1} for n in (9, "100", 20, "3.5", "none", 1, "x", "y")))
     assert (sql.rows("select sum(b) from mixed"), sql.errors) == ([[8]], "")
     sql.rows("select max(a.n) from mixed")
-    assert "a.n has mixed types (5 numbers, 3 strings)" in sql.errors and "`--type a.n=DOUBLE`" in sql.errors
+    assert "a.n has mixed types (5 strings, 3 numbers)" in sql.errors and "`--type a.n=DOUBLE`" in sql.errors
     assert sql.run("select max(a.n) n from mixed", "--type", "a.n=DOUBLE") == (0, '{"n":100.0}\n')
     assert sql.errors == "WARN mixed: 3 values of a.n cannot be converted to DOUBLE exactly: NULL or rounded.\n"
     assert sql.run("select min(a.n) n from mixed", "--type", "mixed.A.n=int") == (0, '{"n":1}\n')
