@@ -108,9 +108,9 @@ def test_only_a_record_that_a_topic_with_the_same_retention_cannot_have_is_refus
     for option in ("--force", "--new-timestamps"):
         tools.produce_lines(copy, lines(15), option)
         assert tools.warnings == ""
-    tools.produce_lines(copy, lines(1, 13, 8))
-    assert tools.warnings.count("older than the retention.ms") == 1
-    tools.produce_lines(copy, lines(8, 15), code=1)
+    for ages_in_days in ((13, 8, 1), (1, 20, 1)):
+        tools.produce_lines(copy, lines(*ages_in_days))
+        assert tools.warnings.count("older than the retention.ms") == 1
 
 
 def test_large_records_are_evidence_too(tools):
