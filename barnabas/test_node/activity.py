@@ -16,7 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from barnabas.test_node.interception import ClientRequest, on_response
-from barnabas.testing.messages import Assigned, Fetched
+from barnabas.testing.messages import Fetched
 from broker.api.handlers.context import NodeServices
 from broker.network.server.connection import Connection
 from broker.network.server.outcome import Outcome, Parts
@@ -36,34 +36,27 @@ _ASSIGNING_APIS: Final = frozenset(
 
 @dataclass
 class _GroupHistory:
-    assigned_s: dict[tuple[str, str, int], float] = field(default_factory=dict)
-    """When a member with each client id was first assigned each topic and partition."""
+    joined_s: dict[str, float] = field(default_factory=dict)
+    """When each client id first appeared among the members."""
     changed_s: float = 0.0
     version: object = None
     """The group's `membership_version` at `changed_s`."""
     is_expired: bool = False
     """Whether the test has expired the members, and none has joined since."""
-    expired_clients: set[str] = field(default_factory=set)
-    """The client ids of the expired members that have sent a request since. The others may have stopped."""
-
-
-@dataclass
-class _FetchHistory:
-    first_s: float
-    fetches: list[tuple[float, int]] = field(default_factory=list)
-    """Pairs of a time and an offset.
-
-    Only the lowest offset since a given time is ever needed. So a fetch removes the earlier ones that have the same or
-    a higher offset, which keeps the list sorted by both time and offset.
-    """
+    expired_clients: dict[Connection, str] = field(default_factory=dict)
+    """The connections on which the expired members have sent a request since, with their client ids."""
 
 
 class Activity:
     def __init__(self, services: NodeServices) -> None:
         self._services = services
         self._groups: dict[str, _GroupHistory] = {}
-        self._fetches: dict[tuple[Connection, str, bool, str, int], _FetchHistory] = {}
-        """By the connection and the first four fields of `Fetched`."""
+        self._fetches: dict[tuple[Connection, str, bool, str, int], list[tuple[float, int]]] = {}
+        """Lists of (time, offset), by the connection and the first four fields of `Fetched`.
+
+        Only the lowest offset since a given time is ever needed. So a fetch removes the earlier ones that have the same
+        or a higher offset, which keeps each list sorted by both time and offset.
+        """
 
     def clear(self) -> None:
         self._groups.clear()
@@ -112,10 +105,9 @@ class Activity:
                 self._add((session.connection, view.group_id, True, view.topic, view.partition), view.start_offset)
 
     def _add(self, key: tuple[Connection, str, bool, str, int], offset: int) -> None:
-        now_s = time.monotonic()
-        fetches = self._fetches.setdefault(key, _FetchHistory(now_s)).fetches
+        fetches = self._fetches.setdefault(key, [])
         del fetches[bisect_left(fetches, offset, key=itemgetter(1)) :]
-        fetches.append((now_s, offset))
+        fetches.append((time.monotonic(), offset))
         if len(fetches) > FETCHES_MAX:
             del fetches[FETCHES_MAX // 2]
         if len(self._fetches) > READERS_MAX:
@@ -123,17 +115,16 @@ class Activity:
 
     def fetched_since(self, since_s: float) -> list[Fetched]:
         self._note_queues()
-        found = []
-        for key, history in self._fetches.items():
-            if later := history.fetches[bisect_left(history.fetches, since_s, key=itemgetter(0)) :]:
-                found.append(Fetched(*key[1:], later[0][1], history.first_s, key[0].is_open))
-        return found
+        return [
+            Fetched(*key[1:], fetches[bisect_left(fetches, since_s, key=itemgetter(0))][1], key[0].is_open)
+            for key, fetches in self._fetches.items()
+            if fetches[-1][0] >= since_s
+        ]
 
     # Groups.
 
-    def assignments(self, group_id: str) -> list[Assigned]:
-        history = self._groups.get(group_id, _GroupHistory())
-        return [Assigned(*key, since_s) for key, since_s in history.assigned_s.items()]
+    def past_members(self, group_id: str) -> dict[str, float]:
+        return self._groups[group_id].joined_s if group_id in self._groups else {}
 
     def changed_s(self, group_id: str) -> float:
         """Returns when the members or assignments of a group on this node last changed."""
@@ -143,36 +134,37 @@ class Activity:
 
     def note_expiry(self, group_id: str) -> None:
         if (history := self._note_group(group_id)) is not None:
-            history.is_expired, history.expired_clients = True, set()
+            history.is_expired, history.expired_clients = True, {}
 
     def is_commit_of_expired_member(self, request: ClientRequest) -> bool:
         """Whether an expired member commits offsets before anyone has joined its group again.
 
         A client may drop its member id when a response tells it of the expiry, and then commit as a tool would, over
-        any connection. The coordinator accepts such a commit in an empty group, where it would undo a redelivery.
+        any connection. The coordinator accepts such a commit in an empty group, where it would undo a redelivery. Once
+        the member has closed its connections, its client id may belong to a real tool.
         """
         if request.api_key not in _MEMBER_APIS or not any(each.is_expired for each in self._groups.values()):
             return False
         history = request.body and self._groups.get(request.body.group_id)
         if not history or not history.is_expired:
             return False
+        clients = history.expired_clients = {key: name for key, name in history.expired_clients.items() if key.is_open}
         if request.api_key != apis.OFFSET_COMMIT or request.body.member_id:
-            history.expired_clients.add(request.client_id)
-        return request.api_key == apis.OFFSET_COMMIT and request.client_id in history.expired_clients
+            clients[request.connection] = request.client_id
+        return request.api_key == apis.OFFSET_COMMIT and request.client_id in clients.values()
 
     def _note_group(self, group_id: str) -> _GroupHistory | None:
-        from barnabas.test_node import memberships  # A new node has no groups yet.
+        from barnabas.test_node.memberships import find_group, membership_version  # A new node has no groups yet.
 
-        group, now_s = memberships.find_group(self._services.groups, group_id), time.monotonic()
+        group, now_s = find_group(self._services.groups, group_id), time.monotonic()
         if group is None:
             return None
         history = self._groups.setdefault(group_id, _GroupHistory())
-        if history.version != (version := memberships.membership_version(group)):
+        if history.version != (version := membership_version(group)):
             history.version, history.changed_s = version, now_s
             history.is_expired &= not group.members
-            for member in memberships.describe_members(group, self._services.metadata.image.topics):
-                for partition in member.partitions:
-                    history.assigned_s.setdefault((member.client_id, *partition), now_s)
+            for member in group.members.values():
+                history.joined_s.setdefault(member.client_id, now_s)
         return history
 
 

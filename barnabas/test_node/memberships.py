@@ -64,7 +64,7 @@ def describe(services: NodeServices, changed_s: Callable[[str], float]) -> list[
                 name: len(image.by_name[name].partitions) if name in image.by_name else 0
                 for name in (*_topics(group), *_undiscovered_topics(group, services))
             },
-            describe_members(group, image),
+            _members(group, image),
         )
         for shard in services.groups.active_shards()
         for group in shard.with_members()
@@ -100,7 +100,7 @@ def _undiscovered_topics(group: AnyGroup, services: NodeServices) -> list[str]:
     return [name for pattern in patterns for name in services.metadata.image.topics.by_name if pattern.fullmatch(name)]
 
 
-def describe_members(group: AnyGroup, image: TopicsImage) -> list[GroupMember]:
+def _members(group: AnyGroup, image: TopicsImage) -> list[GroupMember]:
     assigned: dict[str, list[tuple[str, int]]]
     if isinstance(group, ClassicGroup):
         assigned = {

@@ -1,21 +1,20 @@
 """The steps of the calls that wait for a running group, or disturb it: rebalances, expiries and redeliveries.
 
 A fetch does not name its group, only its client id. So a partition counts as read by a group if it was fetched under
-a client id to which the group has assigned it, over a connection that did not fetch it before that assignment. That
-proves nothing if another running group has the same client id and topic, and the calls then raise an error. Share
-groups do name themselves in their fetches.
+the client id of the member that owns it. That proves nothing if another reader has the same client id and topic. The
+calls raise an error if that reader is a running group, and cannot detect any other. Share groups do name themselves in
+their fetches.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from math import inf
+from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from .arguments import check_arguments
 from .errors import BrokerError, describe_missing
 from .members import Member
-from .messages import Assigned, Assignments, CloseQueue, Fetched, Fetches, Membership, Record
+from .messages import CloseQueue, Fetched, Fetches, Membership, PastMembers, Record
 from .queries import Queries
 from .waiting import Deadline, Steps
 
@@ -85,8 +84,8 @@ class RunningGroup:
         yield from self._until_back(before)
 
         def not_repeated() -> str | None:
-            fetched = [((each.topic, each.partition), each.lowest_offset) for each in self._fetches(expired_s)]
-            missing = repeated.keys() - {key for key, offset in fetched if offset <= repeated.get(key, -1)}
+            fetched = self._lowest_fetched(expired_s, {member.client_id for member in self._group.members})
+            missing = [key for key, offset in repeated.items() if fetched.get(key, offset + 1) > offset]
             places = ", ".join(f"offset {repeated[key]} of {_list([key])}" for key in sorted(missing))
             return f"group {self._name} has not fetched {places} again" if missing else None
 
@@ -173,40 +172,27 @@ class RunningGroup:
         return {(record.topic, record.partition): record.offset}
 
     def _find_starts(self) -> Offsets:
-        """Returns the offsets at which the group began to read in this test."""
-        if not self._has_history:
-            # Too many records are better than too few.
+        """Returns the lowest offsets that the group has fetched in this test."""
+        if any(node.process.has_stopped or node.process.is_paused for node in self._nodes()):
+            # That node's part of the history is missing, and too many records are better than too few.
             return {each: 0 for member in self._group.members for each in member.partitions}
-        starts: Offsets = {}
-        # Later connections continue where the first one left off, or belong to other readers.
-        for each in sorted(self._fetches(0.0), key=lambda each: each.first_s):
-            starts.setdefault((each.topic, each.partition), each.lowest_offset)
-        return starts
+        pasts = [node.process.ask(PastMembers(self._name), dict[str, float]) for node in self._running()]
+        joined = [(client_id, since_s) for past in pasts for client_id, since_s in past.items()]
+        return self._lowest_fetched(min(since_s for _, since_s in joined), {client_id for client_id, _ in joined})
+
+    def _lowest_fetched(self, since_s: float, client_ids: Collection[str]) -> Offsets:
+        group = self._group
+        readers = {self._name} if group.is_queue else client_ids
+        lowest: Offsets = {}
+        for each in self._fetches(since_s):
+            if each.reader in readers and group.topics.get(each.topic):
+                key = each.topic, each.partition
+                lowest[key] = min(each.lowest_offset, lowest.get(key, each.lowest_offset))
+        return lowest
 
     def _fetches(self, since_s: float) -> list[Fetched]:
-        """Returns what the group has fetched from its present topics since the given time."""
-        group, nodes = self._group, [node.process for node in self._running()]
-        found = [
-            each
-            for node in nodes
-            for each in node.ask(Fetches(since_s), list[Fetched])
-            if each.is_queue == group.is_queue and group.topics.get(each.topic)
-        ]
-        if group.is_queue:
-            return [each for each in found if each.reader == self._name]
-        has_history = self._has_history
-        assigned_s: dict[tuple[str, str, int], float] = {}
-        for one in (each for node in nodes for each in node.ask(Assignments(self._name), list[Assigned])):
-            key = one.client_id, one.topic, one.partition
-            assigned_s[key] = min(one.first_s if has_history else 0.0, assigned_s.get(key, inf))
-        return [
-            each for each in found if each.first_s >= assigned_s.get((each.reader, each.topic, each.partition), inf)
-        ]
-
-    @property
-    def _has_history(self) -> bool:
-        """Whether the nodes can tell all that has happened in this test."""
-        return not any(node.process.has_stopped or node.process.is_paused for node in self._nodes())
+        found = [each for node in self._running() for each in node.process.ask(Fetches(since_s), list[Fetched])]
+        return [each for each in found if each.is_queue == self._group.is_queue]
 
     def _running(self) -> list[Member]:
         return [node for node in self._nodes() if node.process.is_running and not node.process.is_paused]

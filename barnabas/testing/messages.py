@@ -251,19 +251,10 @@ class Membership:
 
 
 @_message
-class Assignments:
-    """Requests all partitions that a group has assigned on this node, as a list of `Assigned`."""
+class PastMembers:
+    """Requests the client ids of the members that a group has had on this node, with the time when each joined."""
 
     group: str
-
-
-@_message
-class Assigned:
-    client_id: str
-    topic: str
-    partition: int
-    first_s: float
-    """When a member with this client id first received the partition."""
 
 
 @_message
@@ -283,8 +274,6 @@ class Fetched:
     topic: str
     partition: int
     lowest_offset: int
-    first_s: float
-    """When the connection first fetched the partition, even if that was before the given time."""
     is_connected: bool
 
 
@@ -393,7 +382,7 @@ Request = (
     | ConfigureGroup
     | Groups
     | Memberships
-    | Assignments
+    | PastMembers
     | Fetches
     | Rebalance
     | Expire

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 from aiokafka import AIOKafkaConsumer
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import TopicPartition
 
 from barnabas.testing import Broker, BrokerError, Cluster, clock
 from client.addresses import parse_addresses
@@ -153,6 +153,18 @@ def test_a_stopped_member_does_not_read_and_after_its_expiry_a_tool_can_commit(s
     assert shop.committed("billing") == {("orders", 0): 0}
 
 
+def test_a_tool_can_commit_once_an_expired_member_with_its_client_id_has_closed(shop):
+    with closing(start(Confluent, shop)) as consumer:
+        shop.wait_until_reading("billing", meanwhile=consumer.poll, **LONG)
+        shop.produce("orders", "open")
+        wait_until(consumer.read)
+        shop.expire("billing", wait=False)
+        consumer.commit()
+        assert consumer.refused_commits == 1
+    commit(shop.bootstrap_servers, 0)
+    assert shop.committed("billing") == {("orders", 0): 0}
+
+
 @pytest.mark.parametrize("kind", [ConsumerProtocol, Queue])
 def test_a_redelivery_skips_no_record(shop, kind):
     with closing(start(kind, shop)) as consumer:
@@ -165,29 +177,44 @@ def test_a_redelivery_skips_no_record(shop, kind):
         assert set(consumer.values) == {value.encode() for value in "abcdef"}
 
 
-def test_the_fetches_of_an_earlier_reader_do_not_count(shop):
-    with closing(Consumer({"bootstrap.servers": shop.bootstrap_servers, "group.id": "cache"})) as reader:
-        shop.produce("orders", "before")
-        reader.assign([TopicPartition("orders", index, 0) for index in range(3)])
-        wait_until(lambda: reader.poll(0.05) is not None)
-        shop.fail("OffsetFetch", "COORDINATOR_LOAD_IN_PROGRESS", group="billing", times=None)
-        with polled_in_thread(start(Confluent, shop)) as consumer:
-            shop.delay("Heartbeat", 0, group="billing").wait(**LONG)
-            with pytest.raises(TimeoutError, match="group billing"):
-                shop.wait_until_reading("billing", timeout=1)
-            shop.clear_faults()
-            shop.wait_until_reading("billing", **LONG)
-            values = deliver(shop, "first")
-            assert sorted(consumer.values) == values
+def test_a_member_may_have_fetched_before_it_joined(shop):
+    """So has an application that outlives a test, or one that loads its state with `assign()`."""
+    shop.produce("orders", "state")
+    with closing(start(Confluent, shop)) as consumer:
+        waiting = {"meanwhile": consumer.poll, **LONG}
+        consumer.client.unsubscribe()
+        consumer.client.assign([TopicPartition("orders", index, 0) for index in range(3)])
+        wait_until(lambda: consumer.poll() or consumer.values)
+        consumer.client.unassign()
+        consumer.client.subscribe(["orders"])
+        shop.wait_until_reading("billing", **waiting)
+        values = deliver(shop, "first", meanwhile=consumer.poll)
+        shop.redeliver("billing", **waiting)
+        shop.wait_until_consumed("orders", "billing", **waiting)
+        assert sorted(consumer.values) == sorted([b"state", *values * 2])
 
 
-def test_a_later_reader_does_not_move_the_start_of_a_redelivery(shop):
+def test_a_redelivery_after_a_replay_repeats_all_that_the_group_has_read(shop):
+    for value in "abc":
+        shop.produce("orders", value)
+    commit(shop.bootstrap_servers, 2)
+    with polled_in_thread(start(Confluent, shop)):
+        shop.wait_until_consumed("orders", "billing", **LONG)
+    commit(shop.bootstrap_servers, 0)
+    with polled_in_thread(start(Confluent, shop)) as consumer:
+        shop.wait_until_consumed("orders", "billing", **LONG)
+        shop.redeliver("billing", **LONG)
+        shop.wait_until_consumed("orders", "billing", **LONG)
+        assert b"".join(consumer.values) == b"abcabc"
+
+
+def test_a_reader_with_another_client_id_does_not_move_the_start_of_a_redelivery(shop):
     shop.produce("orders", "before")
     commit(shop.bootstrap_servers, 0, "check")
     with polled_in_thread(start(Confluent, shop)) as consumer:
         shop.wait_until_reading("billing", **LONG)
         values = deliver(shop, "first")
-        with polled_in_thread(start(Confluent, shop, "check")) as checker:
+        with polled_in_thread(start(Confluent, shop, "check", client_id="own")) as checker:
             wait_until(lambda: b"before" in checker.values)
         shop.redeliver("billing", **LONG)
         shop.wait_until_consumed("orders", "billing", **LONG)
