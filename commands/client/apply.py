@@ -10,7 +10,7 @@ from typing import Final
 
 from client.errors import ClientError, with_remedy
 from commands.arguments import add_cluster, add_common, add_yes, client_of, output_format, usage_error
-from commands.schemas.locator import add_registry, named_url, open_registry
+from commands.schemas.locator import add_registry, has_registry, open_registry
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, note, show, warn
 from common.escaping import escape_lines
@@ -99,7 +99,7 @@ def _run_apply(options: argparse.Namespace) -> int:
 
 
 def _run_export(options: argparse.Namespace) -> int:
-    from commands.cluster_file.export import Exporter, stores_schemas
+    from commands.cluster_file.export import Exporter
     from commands.cluster_file.omissions import Omissions
 
     omissions = Omissions()
@@ -114,8 +114,7 @@ def _run_export(options: argparse.Namespace) -> int:
                     stack.enter_context(probing.pop_all())
                     registry = probed
         except ClientError as error:
-            has_registry = named_url(options) is not None or stores_schemas(client)
-            omissions.add(f"any schemas. {error}", is_unread=has_registry)
+            omissions.add(f"any schemas. {error}", is_unread=has_registry(options, client))
         text = Exporter(client, registry, omissions).export(with_topics=not options.no_topics)
     sys.stdout.write(text)
     warn(*omissions.lines())

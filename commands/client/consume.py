@@ -54,6 +54,8 @@ class _Output(NamedTuple):
     print_records: Print
     finish: Callable[[BinaryIO], None] | None
     """A function that writes any buffered output when reading ends. None if the format does not need one."""
+    check: Callable[[], None] | None
+    """A function that raises ClientError after a complete read, if the output is not what the user asked for."""
 
     def observed_by(self, observe: Callable[[Records], None]) -> _Output:
         def print_records(records: Records) -> bytes:
@@ -289,6 +291,8 @@ def _read(reading: ReadLoop, output: _Output) -> int:
         reading.close()
     if output.finish is not None:
         output.finish(sys.stdout.buffer)
+    if output.check is not None and reading.stopped_by is None:
+        output.check()
     return OK if reading.stopped_by is None else SIGNALLED + reading.stopped_by
 
 
@@ -311,7 +315,7 @@ def _output(options: argparse.Namespace, selection: Selection) -> _Output:
             options, "--json-values prints one object per line, so it cannot be combined with another output format"
         )
     is_terminal = sys.stdout.isatty()
-    heading, finish, is_parsed = None, None, False
+    heading, finish, check, is_parsed = None, None, None, False
     has_formats = bool(options.key_format or options.value_format or options.header_format)
     if isinstance(options.format, tuple):
         print_records = printer(options.format, is_safe=is_terminal)
@@ -341,8 +345,8 @@ def _output(options: argparse.Namespace, selection: Selection) -> _Output:
         decoder = RecordDecoder(
             options, uses_schemas=uses_schemas, is_copy=options.format == JSON and not is_parsed, quotes_text=is_parsed
         )
-        print_records = decoder.before(print_records)
-    return _Output(heading, print_records, finish)
+        print_records, check = decoder.before(print_records), decoder.check_registry
+    return _Output(heading, print_records, finish, check)
 
 
 def _format_name(text: str) -> str:

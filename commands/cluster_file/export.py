@@ -36,10 +36,9 @@ from client.configs import (
 )
 from client.errors import DENIED, ClientError, RefusedError, UnsupportedApiError
 from client.features import describe_features
-from client.offsets import leaders, offsets_at
 from client.quotas import describe_quotas
 from client.schemas.registry import DEPTH_MAX, LATEST, Registry, Version
-from client.topics import all_topics, topic_names
+from client.topics import all_topics
 from client.users import describe_passwords
 from commands.cluster_file.access import HALF_CREATED, existing_acls
 from commands.cluster_file.declarations import SCHEMA_KEYS, STATE_KEYS, parse_acls, parse_quotas, parse_setting
@@ -50,9 +49,8 @@ from commands.cluster_file.topics import CLUSTER, replica_counts
 from common.listing import some_of
 from config.restore_keys import TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
-from protocol.constants import LATEST as END
 from protocol.features import GROUP_VERSION
-from protocol.internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
+from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
 T = TypeVar("T")
@@ -299,12 +297,6 @@ class Exporter:
                 self._omissions.add(f"the quotas of {error}")
             else:
                 yield owner, numbers
-
-
-def stores_schemas(client: Client) -> bool:
-    """Whether a schema registry has written to this cluster."""
-    is_there = SCHEMAS_TOPIC in topic_names(client)
-    return is_there and any(offsets_at(client, leaders(client, [SCHEMAS_TOPIC]), END).values())
 
 
 def _acl(pattern: Pattern, entries: list[AclEntry]) -> dict[str, str]:

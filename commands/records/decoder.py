@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -14,9 +15,10 @@ from client.errors import ClientError
 from client.schemas.decoder import DecodedJson, LenientDecoder
 from client.schemas.errors import SchemaLookupError, SerializationError, UnknownSchemaError
 from client.schemas.wire import Source
+from commands.arguments import client_of
 from commands.records.options import CSV
 from commands.records.printer import Print
-from commands.schemas.locator import registry_of, with_remedy
+from commands.schemas.locator import NAME_IT, has_registry, named_url, registry_of, with_remedy
 from common.escaping import escape
 from protocol.records.record import Header
 
@@ -35,7 +37,7 @@ With it, errors that differ only in their numbers get a single warning.
 class RecordDecoder:
     """Decodes consumed keys, values and headers for printing. Undecodable data stays as it is, with a warning.
 
-    But `--decode` fails if a record names a schema, and the registry is unavailable.
+    But `--decode` fails if a record names a schema, and a registry that is known to exist is unavailable.
     """
 
     def __init__(self, options: argparse.Namespace, *, uses_schemas: bool, is_copy: bool, quotes_text: bool) -> None:
@@ -54,10 +56,24 @@ class RecordDecoder:
         self._decoder = LenientDecoder(self._open_serde)
         self._warned: set[str] = set()
         self._registry_problem = ""
+        self._are_all_unknown: dict[str, bool] = {}
+        """For each topic that had values, whether each of them named a schema that the registry lacks."""
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
     def before(self, print_records: Print) -> Print:
         return lambda records: print_records(_DecodedRecords(records, self))
+
+    def check_registry(self) -> None:
+        """Raises ClientError if the user seems to have named the wrong registry for `--decode`. Call it after reading.
+
+        A single unknown id proves nothing, because its schema may have been deleted.
+        """
+        topics = [topic for topic, is_unknown in self._are_all_unknown.items() if is_unknown]
+        if topics and self._options.decode and named_url(self._options):
+            raise ClientError(
+                f"The registry knows none of the schemas that the values of {topics[0]} name. If it is the wrong one, "
+                f"{NAME_IT}. If the values have no schema, use --value-format, or leave out --decode"
+            )
 
     def column(self, records: Records, part: str) -> list[Data]:
         column, source = records.keys() if part == "key" else records.values(), Source(records.partition.topic, part)
@@ -71,11 +87,13 @@ class RecordDecoder:
         if not self._uses_schemas:
             return column
         decode = self._decoder.decode
+        decoded = [decode(data, source, headers) for data, headers in zip(column, records.headers(), strict=True)]
+        if part == "value" and self._are_all_unknown.get(source.topic, True) and column.count(None) < len(column):
+            unknown = sum(isinstance(each, UnknownSchemaError) for each in decoded)
+            self._are_all_unknown[source.topic] = unknown + column.count(None) == len(column)
         return [
-            data
-            if (found := decode(data, source, headers)) is None
-            else self._json_of(found, source, records, at) or data
-            for at, (data, headers) in enumerate(zip(column, records.headers(), strict=True))
+            data if found is None else self._json_of(found, source, records, at) or data
+            for at, (data, found) in enumerate(zip(column, decoded, strict=True))
         ]
 
     def headers(self, records: Records) -> list[list[Header]]:
@@ -102,7 +120,7 @@ class RecordDecoder:
         return value.encode() if is_bare else msgspec.json.encode(value)
 
     def _json_of(self, decoded: Decoded | SerializationError, source: Source, records: Records, at: int) -> Data:
-        if isinstance(decoded, SchemaLookupError) and self._options.decode:
+        if isinstance(decoded, SchemaLookupError) and self._needs_registry:
             raise ClientError(
                 f"The {source.part} at offset {records.offsets()[at]} of {records.partition} cannot be decoded. "
                 f"{self._registry_problem or decoded}"
@@ -116,6 +134,14 @@ class RecordDecoder:
             return decoded.json_with_message if self._is_copy else decoded.json
         return DecodedJson.of(decoded, source, self._decoder)
 
+    @cached_property
+    def _needs_registry(self) -> bool:
+        """Whether a failed lookup is an error. Without a registry, binary data only happens to look like schema ids."""
+        if not self._options.decode:
+            return False
+        with client_of(self._options) as client:
+            return has_registry(self._options, client)
+
     def _open_serde(self) -> Serde:
         from client.schemas.serde import Serde
 
@@ -128,7 +154,7 @@ class RecordDecoder:
 
     def _warn_about_registry(self, error: ClientError) -> None:
         self._registry_problem = with_remedy(error)
-        if not self._options.decode:  # It reports each record's problem itself.
+        if not self._needs_registry:  # Otherwise, the error names the problem.
             self._warn(f"names a schema, but {error}".translate(_WITHOUT_DIGITS), self._registry_problem)
 
     def _warn_about(self, records: Records, at: int, part: str, predicate: str) -> None:

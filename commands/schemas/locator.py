@@ -10,12 +10,17 @@ from typing import TYPE_CHECKING, Final
 from client.addresses import Address, parse_addresses
 from client.advice import start_advice
 from client.errors import ClientError
+from client.offsets import leaders, offsets_at
 from client.settings import REGISTRY_URL, Settings
+from client.topics import topic_names
 from commands.arguments import bootstrap_of, client_of, target_of
 from commands.connecting.target import DEFAULT_BOOTSTRAP, DEFAULT_PORT, SCHEMA_REGISTRY
 from config.services import DRY_RUN_HEADER, REGISTRY
+from protocol.constants import LATEST
+from protocol.internal_topics import SCHEMAS_TOPIC
 
 if TYPE_CHECKING:
+    from client.client import Client
     from client.schemas.registry import Registry
 
 CHECK_S: Final = 3.0
@@ -55,6 +60,14 @@ def usual_url(bootstrap: str) -> str | None:
 def named_url(options: argparse.Namespace) -> str | None:
     """Returns the registry address that the user has given, if any."""
     return target_of(options).registry_url()
+
+
+def has_registry(options: argparse.Namespace, client: Client) -> bool:
+    """Whether a registry is known to exist: the user has named one, or one has written to this cluster."""
+    if named_url(options) is not None:
+        return True
+    is_there = SCHEMAS_TOPIC in topic_names(client)
+    return is_there and any(offsets_at(client, leaders(client, [SCHEMAS_TOPIC]), LATEST).values())
 
 
 def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_run: bool = False) -> Registry:

@@ -2,9 +2,9 @@
 
 A field may hold numbers in most records, but `true` in a few. Such rare values of a different type are called outliers
 (`fields.is_few` decides what is rare). The column gets the field's usual type, and the outliers become NULL. That
-is a loss, which fails a query that reads them. But an outlier such as "10" among numbers, or 10 among strings, is
-converted. DuckDB's `json_transform` would silently convert all outliers, for example `true` to 1. So a field with
-outliers is extracted as JSON first, and then converted by a separate expression.
+is a loss, which fails a query that reads them. But "10" among numbers is converted, and NaN among strings means NULL.
+DuckDB's `json_transform` would silently convert all outliers, for example `true` to 1. So a field with outliers is
+extracted as JSON first, and then converted by a separate expression.
 
 If field names differ only in letter case, the column gets the more frequent spelling.
 
@@ -15,6 +15,7 @@ They become a struct only if the query names their fields.
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable, Collection
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
@@ -69,6 +70,8 @@ class Column(NamedTuple):
 
 
 _JSON: Final = Column("JSON")
+_IS_NAN: Final = "(json_type(j) = 'DOUBLE' and x = 'NaN')"
+"""pandas writes NaN for a missing string."""
 
 
 class ColumnPlanner:
@@ -121,18 +124,16 @@ class ColumnPlanner:
             return _JSON
         usual = self._usual[path] = _fits_kind("j", shape, kind)
         text = f"of {path} with a type other than {kind}: NULL in that column"
-        if kind == "object" and self._wants_fields(path):  # Other values have no fields that the query could miss.
-            self._warn(self._counter.count(path, f"not {usual}"), text)
+        is_odd = f"not {usual} and not {_IS_NAN}" if kind == "string" else f"not {usual}"
+        if shape.is_union:  # The schema says that the other branches have no fields.
+            self._warn(self._counter.count(path, is_odd), text)
         else:
-            self._add_loss(path, path, f"not {usual}", text)
+            self._add_loss(path, path, is_odd, text)
         if kind == "number" and shape.has_strings:
             found = self._counter.count_by(path, f"if(json_type(j) = 'VARCHAR', {scalar_types.NUMERIC_TYPE}, null)")
             shape = replace(shape, number_types=shape.number_types | set(filter(None, found)))
         inner = self._plan_kind(kind, shape, path)
         return Column("JSON", self._bind(lambda j: f"if({_fits_kind(j, shape, kind)}, {inner.of_json(j)}, null)"))
-
-    def _wants_fields(self, path: FieldPath) -> bool:
-        return self._usage.steps_into(path.names[-1]) and path.names[-1].lower() not in self._usage.whole
 
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
         """Chooses one kind of value, such as `number` or `object`, for the column of a field that has several kinds.
@@ -143,8 +144,11 @@ class ColumnPlanner:
         counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:
             return kinds[0]
-        [(kind, _)] = counts.most_common(1)
-        wants_fields = "object" in counts and self._wants_fields(path)
+        if "string" in counts and "number" in counts and not shape.is_union:
+            without_nan = counts - Counter(number=self._counter.count(path, _IS_NAN))
+            counts = without_nan if without_nan["string"] > without_nan["number"] else counts
+        name, [(kind, _)] = path.names[-1], counts.most_common(1)
+        wants_fields = "object" in counts and self._usage.steps_into(name) and name.lower() not in self._usage.whole
         kind = "object" if wants_fields else kind
         odd = counts.total() - counts[kind]
         if kind in kinds and (not odd or wants_fields or (is_few(odd, counts.total()) and not shape.is_union)):
@@ -334,7 +338,7 @@ def _fits_kind(value: str, shape: Shape, kind: str) -> str:
     found = _kind_of_json(value, shape)
     if kind == "number":
         return f"({found} = 'number' or regexp_full_match({value} ->> '$', '{scalar_types.NUMBER_FORMS[DOUBLE]}'))"
-    return f"({found} in ('string', 'number'))" if kind == "string" else f"({found} = '{kind}')"
+    return f"({found} = '{kind}')"
 
 
 def _kinds_of(shape: Shape) -> list[str]:

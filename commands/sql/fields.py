@@ -64,7 +64,7 @@ class FieldCounter:
         return self.count_by(path, condition)[True]
 
     def count_rows(self, condition: str) -> int:
-        return int(self._db.execute(f"select count(_value) from {self._table} where {condition}").fetchall()[0][0])
+        return int(self._db.execute(f"select count(*) from {self._table} where {condition}").fetchall()[0][0])
 
 
 class Loss(NamedTuple):

@@ -22,7 +22,7 @@ from client.schemas.serde import Serde
 from client.topics import topic_names
 from commands.arguments import client_of
 from commands.records.formulas import FormulaGuard
-from commands.schemas.locator import registry_of
+from commands.schemas.locator import has_registry, named_url, registry_of
 from commands.sql.columns import TypeOptions
 from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
@@ -231,6 +231,9 @@ class _Loader:
             else:
                 self._warn(topic, [describe_open_transactions(open_transactions)] if open_transactions else [])
         table.publish()
+        table.add_registry_losses(
+            is_named=named_url(self._options) is not None, has_registry=lambda: has_registry(self._options, client)
+        )
         self._warn(topic, table.describe_problems())
         self._warn(topic, describe_hidden_matches(self._db, query, context.usage, topic))
 

@@ -33,6 +33,8 @@ _INTEGERS: Final = {
     "_offset": "_offset",
     "_time": "if(_time < 0, null, try(make_timestamptz(_time * 1000)))",
     "is_object": "is_object = 1 and try(decode(_value)) is not null",
+    "key_lookup_failed": "key_lookup_failed = 1",
+    "value_lookup_failed": "value_lookup_failed = 1",
 }
 _STORED: Final = {
     **_INTEGERS,

@@ -44,6 +44,7 @@ class Table:
         self._context, self._origin, self._meta = context, origin, meta
         self.name = name
         self.shape = shapes.Shape(fields={})
+        self._hidden = hidden
         self.store = RowStore(context.workspace, [*(meta or ["_value"]), *hidden])
         self._check = shapes.compile_check(self.shape)
         self._misses = 0
@@ -94,20 +95,28 @@ class Table:
         planner = ColumnPlanner(self.name, self._origin, counter, self._context.usage, self._context.types)
         fields = planner.plan(self.shape, META if self._meta else ())
         self._warnings, self.losses, self._source = planner.warnings, planner.losses, source
-        if fields and counter.count_rows(_IS_UNREADABLE):
+        if fields and (count := counter.count_rows(_IS_UNREADABLE)):
             names = tuple(name for name in self.shape.fields or () if name.lower() not in self._meta)
-            text = "with no JSON object: NULL in all fields"
-            self.losses.insert(0, Loss(names, text, lambda rows: rows.count_rows(_IS_UNREADABLE)))
+            loss = Loss(names, "with no JSON object: NULL in all fields", lambda rows: rows.count_rows(_IS_UNREADABLE))
+            # If most values are text, nobody expects them to have fields. An undecoded value may be an object.
+            if 2 * (count - self._count_undecoded_values()) <= count + counter.count_rows("is_object"):
+                self.losses.insert(0, loss)
+            elif any(self._context.usage.uses([name]) for name in names):
+                self._warnings.insert(0, loss.describe(count))
         self._columns = ", ".join([f"unnest({fields})"] * bool(fields) + self._meta) or "null as _value"
         for schema in self._schemas:
             db.execute(f"create or replace view {schema}.{quote(self.name)} as {self._select(schema, self._columns)}")
+
+    def _count_undecoded_values(self) -> int:
+        return 0
 
     def select_rows(self, schema: str, alias: str, conditions: Sequence[str] = (), limit: int | None = None) -> str:
         """Returns an SQL table expression for the stored rows behind those rows of a view that meet all `conditions`.
 
         The conditions refer to the view as `alias`. With a `limit`, only the first of those rows are included.
         """
-        rows = self._select(schema, f'{self._columns}, struct_pack(_value, is_object, resolved) as "stored row"')
+        stored = ", ".join(["_value", "is_object", "resolved", *self._hidden])
+        rows = self._select(schema, f'{self._columns}, struct_pack({stored}) as "stored row"')
         where = " and ".join(f"({each})" for each in conditions) or "true"
         return f'(select unnest("stored row") from ({rows}) {quote(alias)} where {where} limit {limit or "all"})'
 

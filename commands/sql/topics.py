@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import duckdb
@@ -13,12 +13,12 @@ import msgspec
 from admin.columns import Data, FetchedRecords
 from client.errors import ClientError
 from client.schemas.decoder import LenientDecoder
-from client.schemas.errors import SchemaLookupError, SerializationError
+from client.schemas.errors import SchemaLookupError, SerializationError, UnknownSchemaError
 from client.schemas.serde import Decoded
 from client.schemas.wire import Headers, SchemaId, Source, schema_header
 from commands.sql import shapes
 from commands.sql.columns import Origin
-from commands.sql.fields import Loss
+from commands.sql.fields import FieldCounter, Loss
 from commands.sql.history import History
 from commands.sql.resolution import Resolution
 from commands.sql.syntax import quote
@@ -32,7 +32,8 @@ class TopicTable(Table):
     def __init__(self, context: Context, topic: str, decoder: LenientDecoder, *, has_latest: bool) -> None:
         needed = {"_value", *(META[:4] if has_latest else ())}
         meta = [name for name in META if name in needed or context.usage.uses([name])]
-        super().__init__(context, topic, Origin.TOPIC, meta, ["key_bytes"] * has_latest)
+        hidden = ["key_lookup_failed", "value_lookup_failed", *["key_bytes"] * has_latest]
+        super().__init__(context, topic, Origin.TOPIC, meta, hidden)
         self._decoder, self._has_latest = decoder, has_latest
         self._sources = {part: Source(topic, part) for part in ("key", "value")}
         self._versions: SchemaVersions | None = None
@@ -45,7 +46,10 @@ class TopicTable(Table):
         """
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
-        self._failed_lookups: Counter[str] = Counter()
+        self._failed_lookups: set[str] = set()
+        """Has `key` or `value` if the registry was unavailable for one."""
+        self._unknown_values = 0
+        """How many values name a schema that the registry lacks."""
         self._versions_error: ClientError | None = None
         self._has_decoded_keys = False
         self._schemas += ["latest"] * has_latest
@@ -58,30 +62,46 @@ class TopicTable(Table):
             "_partition": lambda: [records.partition.partition] * len(records),
             "_offset": records.offsets,
             "_time": records.timestamps,
-            "_key": lambda: [self._decode_key(*each) for each in zip(records.keys(), headers, strict=True)],
+            "_key": records.keys,
             "_value": lambda: values,
             "_headers": lambda: list(map(_headers_json, headers)),
         }
         columns = {name: getters[name]() for name in self._meta}
+        columns["key_lookup_failed"] = columns["value_lookup_failed"] = [False] * len(values)
+        if "_key" in columns:
+            keys = columns["_key"]
+            decoded, columns["key_lookup_failed"] = self._decode_all(keys, headers, "key")
+            columns["_key"] = [key if each is None else each.json for key, each in zip(keys, decoded, strict=True)]
+            self._has_decoded_keys |= any(decoded)
         if self._has_latest:
             columns["key_bytes"] = records.keys()
         has_schema_header = any(headers) and any(schema_header("value", each) for each in headers)
         if not has_schema_header and self.all_fit(values):
             columns |= {"is_object": [True] * len(values), "resolved": [None] * len(values)}
         else:
-            rows = [self._read_value(*each) for each in zip(values, headers, strict=True)]
+            decoded, columns["value_lookup_failed"] = self._decode_all(values, headers, "value")
+            rows = [self._read_value(*each) for each in zip(values, decoded, strict=True)]
             columns |= {name: [row[at] for row in rows] for at, name in enumerate(("_value", "is_object", "resolved"))}
         self._partitions.add(records.partition.partition)
         self.store.add(columns)
         self.count += len(values)
 
-    def publish(self) -> None:
-        super().publish()
-        self.losses += map(self._loss_of_lookups, self._failed_lookups)
+    def add_registry_losses(self, *, is_named: bool, has_registry: Callable[[], bool]) -> None:
+        """Adds the losses that an unavailable or wrong registry causes. Call it after the last `publish`.
 
-    def _loss_of_lookups(self, part: str) -> Loss:
-        text = "not decoded, because the Schema Registry is unavailable"
-        return Loss((f"_{part}",), text, lambda _: self._failed_lookups[part], part)
+        Without a registry, nothing is lost: binary data only happens to look like schema ids.
+        """
+        if self._failed_lookups and has_registry():
+            self.losses += map(_loss_of_lookups, sorted(self._failed_lookups))
+        if is_named and self._unknown_values:
+            counter = FieldCounter(self._context.workspace.db, self._source)
+            text = "not decoded, because the Schema Registry knows none of their schemas. It may be the wrong one"
+            loss = Loss(("_value",), text, lambda rows: rows.count_rows("_value is not null"))
+            if loss.count(counter) == self._unknown_values:
+                self.losses.append(loss)
+
+    def _count_undecoded_values(self) -> int:
+        return sum(count for (part, _), count in self._undecoded.items() if part == "value")
 
     def _select(self, schema: str, columns: str) -> str:
         select = super()._select(schema, columns)
@@ -139,13 +159,12 @@ class TopicTable(Table):
         repeated = f"select 1 from latest.{quote(self.name)} group by _key having count(*) > 1"
         return int(self._context.workspace.db.execute(f"select count(*) from ({repeated})").fetchall()[0][0])
 
-    def _read_value(self, value: Data, headers: Headers) -> tuple[Data, bool, Data]:
-        """Decodes a record's value.
+    def _read_value(self, value: Data, decoded: Decoded | None) -> tuple[Data, bool, Data]:
+        """Adds the fields of a record's value to the table's shape.
 
         Returns three things: the value as text, whether that text is a JSON object, and the value converted to the
         newest schema version. The third item is None if the conversion changes nothing.
         """
-        decoded = self._decode(value, headers, "value")
         if decoded is None:
             return value, self.inspect(value), None
         resolution, is_open = self._resolve(decoded)
@@ -174,21 +193,30 @@ class TopicTable(Table):
             self._resolutions[key] = resolution, shapes.add_schema(self.shape, resolution, usage)
         return self._resolutions[key]
 
-    def _decode_key(self, key: Data, headers: Headers) -> Data:
-        decoded = self._decode(key, headers, "key")
-        self._has_decoded_keys |= decoded is not None
-        return key if decoded is None else decoded.json
+    def _decode_all(
+        self, column: list[Data], headers: Sequence[Headers], part: str
+    ) -> tuple[list[Decoded | None], list[bool]]:
+        """Decodes keys or values by their schemas, and returns two lists with an item for each.
 
-    def _decode(self, data: Data, headers: Headers, part: str) -> Decoded | None:
-        """Decodes a key or value by its schema. Returns None if it has no schema, or cannot be decoded."""
-        found = self._decoder.decode(data, self._sources[part], headers)
-        if not isinstance(found, SerializationError):
-            return found
-        if isinstance(found, SchemaLookupError):
-            self._failed_lookups[part] += 1
-        cause = f": {found}"
-        self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
-        return None
+        The first has None for data that has no schema, or cannot be decoded. The second is True where the registry was
+        unavailable.
+        """
+        decode, source = self._decoder.decode, self._sources[part]
+        found = [decode(data, source, each) for data, each in zip(column, headers, strict=True)]
+        for error in (each for each in found if isinstance(each, SerializationError)):
+            if isinstance(error, SchemaLookupError):
+                self._failed_lookups.add(part)
+            elif isinstance(error, UnknownSchemaError) and part == "value":
+                self._unknown_values += 1
+            cause = f": {error}"
+            self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
+        decoded = [None if isinstance(each, SerializationError) else each for each in found]
+        return decoded, [isinstance(each, SchemaLookupError) for each in found]
+
+
+def _loss_of_lookups(part: str) -> Loss:
+    text = "not decoded, because the Schema Registry is unavailable"
+    return Loss((f"_{part}",), text, lambda rows: rows.count_rows(f"{part}_lookup_failed"), part)
 
 
 def _headers_json(headers: Headers) -> bytes | None:

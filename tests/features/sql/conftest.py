@@ -37,7 +37,8 @@ class Sql:
 
     def command(self, *words):
         self._capsys.readouterr()
-        code = main([*map(str, words), "-b", self.bootstrap, "--schema-registry", self.registry_url])
+        registry = ["--schema-registry", self.registry_url] if self.registry_url else []
+        code = main([*map(str, words), "-b", self.bootstrap, *registry])
         out, self.errors = self._capsys.readouterr()
         return code, out
 

@@ -4,20 +4,38 @@ import json
 
 import pytest
 
+from client.schemas.wire import framed
+from tests.support.node import running_node
 from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.extended
 
 GOOD = '{"id": 1, "n": 10}'
+INVOICE = json.dumps({"type": "record", "name": "I", "fields": [{"name": "total", "type": "int"}]})
+LONG = (1_790_000_000_000).to_bytes(8)  # It looks like a schema id.
 
 
 def test_a_value_that_is_no_object_is_a_loss_if_fields_are_read(sql):
     odd = [b'{"n": 10, "city": "Malm\xf6"}', json.dumps(GOOD), '{"n": 10,}']
-    sql.fill("unparsed", [GOOD, None, "", "null", *odd])
+    sql.fill("unparsed", [GOOD, None, "", "null", *odd, "{}", "{}"])
     assert sql.partial_rows("select sum(n) from unparsed") == [[10]] and "3 values with no JSON object" in sql.errors
     assert sql.partial_rows("select sum(n) from unparsed where id = 1") == [[10]]
-    for query in "select sum(n) from unparsed where _offset + 0 < 4", "select count(_value) + 4 from (from unparsed)":
+    for query in "select sum(n) from unparsed where _offset + 0 < 4", "select count(_value) + 2 from (from unparsed)":
         assert (sql.rows(query), sql.errors) == ([[10]], "")
+
+
+def test_text_is_no_loss_in_a_topic_of_text(sql):
+    sql.fill("lines", ["a", GOOD, "b"])
+    assert sql.rows("select n, _value from lines") == [[None, "a"], [10, GOOD], [None, "b"]]
+    assert "2 values with no JSON object" in sql.errors
+    assert (sql.rows("select max(_value) from lines"), sql.errors) == ([[GOOD]], "")
+    sql.fill("undecoded", [framed(99999, b""), GOOD, framed(99999, b"")])
+    assert sql.partial_rows("select sum(n) from undecoded") == [[10]]
+
+
+def test_a_nested_value_that_is_no_object_is_a_loss(sql):
+    sql.fill("twice", [*['{"p": {"n": 100}}'] * 9, json.dumps({"p": '{"n": 100}'})])
+    assert sql.partial_rows("select sum(p.n) from twice") == [[900]]
 
 
 def test_a_limit_counts_if_it_only_lists_the_first_rows(sql):
@@ -35,8 +53,7 @@ def test_nan_and_infinity_are_read(sql):
 
 
 def test_an_unreachable_registry_fails_what_needs_it(sql, tmp_path):
-    schema = {"type": "record", "name": "I", "fields": [{"name": "total", "type": "int"}]}
-    sql.fill_with_schemas("unreached", "AVRO", [(json.dumps(schema), [{"total": 1}])])
+    sql.fill_with_schemas("unreached", "AVRO", [(INVOICE, [{"total": 1}])])
     sql.fill("schemaless", ["text", b"\0\0\0\x7f\x7fx"])
     assert len(sql.rows("from schemaless")) == 2 and sql.command("consume", "schemaless", "-e", "--decode")[0] == 0
     sql.registry_url = f"http://127.0.0.1:{free_ports(1)[0]}"
@@ -46,16 +63,59 @@ def test_an_unreachable_registry_fails_what_needs_it(sql, tmp_path):
     assert sql.command("consume", "schemaless", "-n", "1", "--decode", "-f", "%v") == (0, "text")
 
 
-def test_a_few_numbers_among_strings_become_text(sql):
+def test_failed_lookups_count_only_in_the_rows_that_are_read(sql):
+    with sql.producer("lookups") as producer:
+        for key, value in ("a", "text"), ("b", LONG), (LONG, None):
+            producer.produce("lookups", value, key)
+    sql.registry_url = f"http://127.0.0.1:{free_ports(1)[0]}"
+    for rest in "limit 1", "where _offset % 3 = 0":
+        assert sql.rows(f"select _key, _value from lookups {rest}") == [["a", "text"]]
+    assert len(sql.rows("select _key from lookups limit 2")) == 2
+    for query in "select _value from lookups limit 2", "select _key from lookups":
+        assert sql.run(query) == (1, "") and "Registry is unavailable" in sql.errors
+
+
+def test_an_unnamed_registry_is_missed_only_if_the_cluster_stores_schemas(sql, tmp_path, monkeypatch):
+    port, closed = free_ports(2)
+    monkeypatch.setattr("commands.schemas.locator.usual_url", lambda _: f"http://127.0.0.1:{closed}")
+    with running_node(tmp_path, {"gateway.registry.port": str(port)}) as node:
+        sql.bootstrap, sql.registry_url = node.bootstrap, None
+        with sql.producer("longs") as producer:
+            producer.produce("longs", LONG, LONG)
+        commands = ("sql", "from longs"), ("consume", "longs", "-e", "--decode")
+        for words in commands:
+            assert sql.command(*words)[0] == 0 and "not decoded" in sql.errors
+        sql.registry_url = f"http://127.0.0.1:{port}"
+        sql.fill_with_schemas("invoices", "AVRO", [(INVOICE, [{"total": 1}])])
+        sql.registry_url = None
+        assert [sql.command(*words) for words in commands] == [(1, "")] * 2
+        monkeypatch.setattr("commands.schemas.locator.usual_url", lambda _: f"http://127.0.0.1:{port}")
+        assert [sql.command(*words)[0] for words in commands] == [0, 0]
+
+
+def test_a_named_registry_that_knows_no_value_is_the_wrong_one(sql):
+    sql.fill("strange", [framed(99999, b"a"), None, framed(99998, b"b")])
+    assert len(sql.partial_rows("from strange")) == 3 and "knows none" in sql.errors
+    assert sql.rows("select count(*) from strange") == [[3]]
+    assert sql.command("consume", "strange", "-e", "--decode")[0] == 1 and "knows none" in sql.errors
+    for options in ["--table"], ["--decode", "-f", "%k"]:
+        assert sql.command("consume", "strange", "-e", *options)[0] == 0
+    sql.fill("partly", [framed(99999, b"a"), "text"])
+    assert len(sql.rows("from partly")) == 2 and sql.command("consume", "partly", "-e", "--decode")[0] == 0
+
+
+def test_a_number_among_strings_is_lost_and_nan_is_null(sql):
     sql.fill("versions", [*['{"v": "1.1"}', '{"v": "1.10"}'] * 5, '{"v": 2}'])
-    sql.fill("ids", [*['{"id": "1"}'] * 5, json.dumps({"id": 10**30 + 1})])
-    assert sql.rows("select id from ids where id like '100%'") == [[str(10**30 + 1)]]
-    found = sql.rows("select v, count(*) from versions where v like '%' group by 1 order by 1")
-    assert found == [["1.1", 5], ["1.10", 5], ["2", 1]]
+    assert sql.partial_rows("select v, count(*) from versions group by 1 order by 1") == [
+        ["1.1", 5],
+        ["1.10", 5],
+        [None, 1],
+    ]
+    assert sql.rows("select max(v) from versions", "--type", "v=VARCHAR") == [["2"]]
     sql.fill("halves", ['{"v": "1"}', '{"v": 1}'] * 10)
-    for topic in "versions", "halves":
-        assert sql.run(f"select sum(v) from {topic}") == (1, "")
-    assert sql.rows("select sum(v::decimal) from versions") == [[13]]
+    assert sql.run("select sum(v) from halves") == (1, "")
+    sql.fill("missing", ['{"v": "bob"}', '{"v": "NaN"}', *['{"v": NaN}'] * 3])
+    assert (sql.rows("select count(v), max(v) from missing"), sql.errors) == ([[2, "bob"]], "")
 
 
 @pytest.mark.parametrize(

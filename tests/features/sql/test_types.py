@@ -16,7 +16,7 @@ def test_odd_values_at_any_depth_are_null_and_counted(sql):
     fill(sql, "nested", *usual, {"data": "text"}, {"data": {"n": "many", "tags": [True, 7], "on": 1, "name": 5}})
     found = sql.partial_rows("select max(data.n), max(list_max(data.tags)), count(data.on), max(data.name) from nested")
     assert found == [[100, 100, 3, "a"]]
-    assert sql.errors.count("1 value of data") == 4
+    assert sql.errors.count("1 value of data") == 5
     assert sql.partial_rows("select data is null from nested where _offset = 3") == [[True]]
     assert sql.partial_rows("select min(data.n) from nested") == [[9]] and "data.name" not in sql.errors
 
