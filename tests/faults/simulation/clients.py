@@ -53,6 +53,9 @@ NO_OFFSET: Final = -1
 PLENTY: Final = 1000
 """The number of records after which producers slow down to `LEISURE`: these suffice (`plan.py`), and more cost time."""
 LEISURE: Final = 4
+DISCONNECTIONS_MAX: Final = 3
+"""How often a producer believes a broker that names itself as the leader, and then disconnects it. Real clients prefer
+another broker at once, whereas random choices could keep asking one that is cut off."""
 REFUSALS_MAX: Final = 20
 """The limit on consecutive sequence errors: a leader that was deposed without knowing it never returns this many."""
 
@@ -87,6 +90,7 @@ class Client:
         self._peers: dict[tuple[str, int], Peer] = {}
         self._brokers: dict[int, tuple[str, int]] = {}
         self._leaders: dict[int, int] = {}
+        self._metadata_host: str | None = None
         self._fetch_sessions: dict[int, tuple[int, int, FetchRequest.FetchPartition, FetchedData]] = {}
         """By partition: the id, the next epoch, the last request, and what an empty response stands for."""
         self._epochs: dict[int, int] = {}
@@ -138,10 +142,12 @@ class Client:
     async def run(self) -> None:
         """Runs the client's workload."""
 
-    async def refresh(self) -> MetadataResponse | None:
+    async def refresh(self, avoided_host: str | None = None) -> MetadataResponse | None:
         request = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name=self.topic)])
-        response = await self.ask_any(request, MetadataResponse, BY_NAME_METADATA)
+        host = self.rng.choice([each for each in self._bootstrap if each != avoided_host] or self._bootstrap)
+        response = await self.ask(host, request, MetadataResponse, BY_NAME_METADATA)
         if response is not None:
+            self._metadata_host = host
             self._brokers = {each.node_id: (each.host, each.port) for each in response.brokers}
             for topic in response.topics:
                 for each in topic.partitions:
@@ -354,7 +360,7 @@ class PipeliningProducer(Producer):
     """Several batches of a partition are in flight at once; see `Client.send_in_order`."""
 
     async def _write(self, partition: int) -> None:
-        number = refusals = 0
+        number = refusals = disconnections = 0
         backoff_s = BACKOFF_S
         waiting: list[Batch] = []
         while waiting or not self.is_stopping:
@@ -374,9 +380,13 @@ class PipeliningProducer(Producer):
             if refusals > REFUSALS_MAX:
                 self._register.violation(f"{self.name} is told {first.name} for {waiting[0].values[0][:30]!r}")
                 return
+            is_lost = leader is not None and leader[0] == self._metadata_host and answers[:1] == [None]
+            disconnections = disconnections + 1 if is_lost else 0
             if waiting:
                 self.forget(partition)
                 await self.pause(backoff_s)
+                if disconnections >= DISCONNECTIONS_MAX:
+                    await self.refresh(self._metadata_host)
                 backoff_s = min(2 * backoff_s, BACKOFF_MAX_S)
             else:
                 backoff_s = BACKOFF_S
