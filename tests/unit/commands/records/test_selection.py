@@ -36,11 +36,24 @@ def test_a_group_subscribes_to_topics_that_match_later() -> None:
     [
         (
             ["*"],
-            ["__consumer_offsets", "__remote_log_metadata", "__share_group_state", "__transaction_state", "_schemas"],
+            [
+                "__barnabas_migrations",
+                "__consumer_offsets",
+                "__remote_log_metadata",
+                "__share_group_state",
+                "__transaction_state",
+                "_schemas",
+            ],
         ),
         (
             ["*", "__consumer_offsets"],
-            ["__remote_log_metadata", "__share_group_state", "__transaction_state", "_schemas"],
+            [
+                "__barnabas_migrations",
+                "__remote_log_metadata",
+                "__share_group_state",
+                "__transaction_state",
+                "_schemas",
+            ],
         ),
         (["__*"], ["_schemas"]),
     ],
