@@ -128,13 +128,19 @@ async def run_blocking(cluster, function):
     def monotonic():
         return cluster.loop.now if _command_thread.get() else real_monotonic()
 
-    def sleep(seconds):
-        thread.call(asyncio.sleep, seconds)
+    # The patches also reach other threads, such as an earlier test's console poller. Those must not share the queues.
+    def sleep(seconds, real_sleep=time.sleep):
+        return thread.call(asyncio.sleep, seconds) if _command_thread.get() else real_sleep(seconds)
+
+    def open_connection(address, left):
+        if not _command_thread.get():
+            raise ConnectionRefusedError
+        return _Socket(thread, address, left())
 
     with ExitStack() as stack:
         for each in (
             patch("socket.socket.connect", side_effect=AssertionError("a real connection")),
-            patch("client.connection.open_connection", lambda address, left: _Socket(thread, address, left())),
+            patch("client.connection.open_connection", open_connection),
             patch("client.connection.Connection.was_closed_while_idle", lambda self: self._socket._reader.at_eof()),
             patch("client.connection.read_tcp_info", return_value=None),
             patch("client.client.run_in_parallel", lambda jobs: [job() for job in jobs]),
