@@ -1,11 +1,13 @@
 """The calls that wait for a running group or disturb it, with each Python library."""
 
 import asyncio
-from contextlib import ExitStack, closing
+import re
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 
 import pytest
 from aiokafka import AIOKafkaConsumer
+from aiokafka.errors import CommitFailedError
 from confluent_kafka import TopicPartition
 
 from barnabas.testing import Broker, BrokerError, Cluster, clock
@@ -242,7 +244,8 @@ def test_the_forms_for_coroutines(shop):
             async def poll():
                 for some in (await consumer.getmany(timeout_ms=20)).values():
                     values.extend(each.value for each in some)
-                    await consumer.commit()
+                    with suppress(CommitFailedError):
+                        await consumer.commit()
 
             waiting = {"meanwhile": poll, **LONG}
             await shop.wait_until_reading_async("billing", **waiting)
@@ -257,7 +260,8 @@ def test_the_forms_for_coroutines(shop):
                 shop.redeliver("billing")
         return values
 
-    assert asyncio.run(run()) == [b"a", b"b", b"c", b"b", b"c"]
+    # The member may load its offsets just after the redelivery has expired it, and then again when it has rejoined.
+    assert re.fullmatch(b"abc(bc?)?bc", b"".join(asyncio.run(run())))
 
 
 def test_a_timeout_says_what_is_missing(shop):
