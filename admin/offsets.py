@@ -1,4 +1,4 @@
-"""Parses and resolves the offsets that users give to commands, such as where to start reading.
+"""Parses and resolves the offsets that users give to commands, such as where to start reading, and moves groups there.
 
 Users write an `OffsetSpec` as `start`, `end`, `1000`, `+10`, `-10`, `@2026-01-31T09:30` or `@2h`.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 import re
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
@@ -123,3 +123,24 @@ def require_empty_group(client: Client, group: str) -> str | None:
     if found.state != EMPTY:
         raise ClientError(f"Group {group} is {found.state} and has {len(found.members)} member(s): stop them first")
     return found.type
+
+
+def move_offsets(
+    client: Client,
+    group: str,
+    group_type: str,
+    offsets: Mapping[TopicPartition, int],
+    metadata: Mapping[TopicPartition, str] | None = None,
+) -> None:
+    """Sets a group's committed offsets, or a share group's start offsets, which have no `metadata`.
+
+    The commands, the console and migrations move groups only through this function; consumers do not use it. The group
+    must have no members, and is created if it is missing.
+    """
+    from client.groups import SHARE, commit
+    from client.share_groups import alter_start_offsets
+
+    if group_type == SHARE:
+        alter_start_offsets(client, group, offsets)
+    else:
+        commit(client, group, offsets, metadata=metadata)

@@ -1,14 +1,14 @@
-"""Describes a group, and reads and sets its offsets, using the APIs that match the group's type."""
+"""Describes a group, and reads and deletes its offsets, using the APIs that match the group's type."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from client import share_groups, streams_groups
 from client.client import Client
 from client.errors import RefusedError, UnsupportedApiError
-from client.groups import DEAD, SHARE, STREAMS, Group, Position, commit, committed, delete_offsets, describe_coordinated
+from client.groups import DEAD, SHARE, STREAMS, Group, Position, committed, delete_offsets, describe_coordinated
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
@@ -62,14 +62,6 @@ def positions_of(client: Client, group: str, group_type: str) -> dict[TopicParti
             raise
         return {}
     return {partition: position for partition, position in found.items() if position is not None}
-
-
-def set_positions(client: Client, group: str, group_type: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """Sets a group's committed offsets, or a share group's start offsets.
-
-    The group must have no members, and is created if it is missing.
-    """
-    (share_groups.alter_start_offsets if group_type == SHARE else commit)(client, group, offsets)
 
 
 def delete_positions(

@@ -14,12 +14,13 @@ from admin.migration.cluster import read_configs
 from admin.migration.groups import quote_empty
 from admin.migration.migration import Migration
 from admin.migration.plan import Action
-from client.any_group import positions_of, set_positions
+from admin.offsets import move_offsets
+from client.any_group import positions_of
 from client.client import Client
 from client.configs import GROUP, Resource, alter_many_configs
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.features import describe_features
-from client.groups import DEAD, EMPTY, SHARE, Listing, Position, commit, list_all_groups
+from client.groups import DEAD, EMPTY, SHARE, Listing, Position, list_all_groups
 from common.listing import some_of
 from protocol.errors import ErrorCode
 from protocol.features import SHARE_VERSION
@@ -140,10 +141,7 @@ def commit_groups(client: Client, groups: Mapping[str, GroupState]) -> None:
     def commit_one(name: str) -> None:
         group = groups[name]
         offsets = {key: each.offset for key, each in group.positions.items()}
-        if group.type == SHARE:
-            set_positions(client, name, SHARE, offsets)
-        else:
-            commit(client, name, offsets, metadata={key: each.metadata for key, each in group.positions.items()})
+        move_offsets(client, name, group.type, offsets, {key: each.metadata for key, each in group.positions.items()})
 
     for name, outcome in client.map_outcomes(commit_one, groups).items():
         if outcome is not None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from admin.offsets import (
     HELP,
+    move_offsets,
     offsets_of_group,
     parse_offset_spec,
     parse_time_spec,
@@ -412,8 +413,6 @@ def _change_offsets(
     The keys of `new_types` are the groups to change. A group that does not exist yet is created with its type from
     `new_types`. `plan` takes a group's id and current offsets, and returns the new offsets.
     """
-    from client.any_group import set_positions
-
     existing = client.map_by_key(lambda group: require_empty_group(client, group), new_types)
     types = {group: existing[group] or new_type for group, new_type in new_types.items()}
     for group, group_type in types.items():
@@ -434,7 +433,7 @@ def _change_offsets(
     if options.dry_run:
         return OK
     confirm(f"Set these offsets of {describe_names(list(types), 'group')}?", options.yes)
-    client.map_by_key(lambda group: set_positions(client, group, types[group], plans[group]), plans)
+    client.map_by_key(lambda group: move_offsets(client, group, types[group], plans[group]), plans)
     return OK
 
 

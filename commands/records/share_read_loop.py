@@ -10,8 +10,8 @@ from copy import copy
 from typing import Any, Final, NamedTuple
 
 from admin.columns import FetchedRecords, Records
-from admin.offsets import OffsetSpec, resolve_offsets
-from client.any_group import find_group, positions_of, set_positions
+from admin.offsets import OffsetSpec, move_offsets, resolve_offsets
+from client.any_group import find_group, positions_of
 from client.client import Client
 from client.configs import DEFAULT, GROUP, Resource, describe_configs
 from client.errors import ClientError, RefusedError
@@ -179,7 +179,7 @@ def ensure_share_group(client: Client, group: str, partitions: Collection[TopicP
         return
     offsets = resolve_offsets(client, missing, where)
     try:
-        set_positions(client, group, SHARE, offsets)
+        move_offsets(client, group, SHARE, offsets)
     except RefusedError as error:
         if error.code != ErrorCode.NON_EMPTY_GROUP:
             raise
