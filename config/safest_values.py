@@ -8,20 +8,20 @@ are deleted.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from config.definition import ConfigError, Type, as_int, format_value
 from config.dynamic import TOPIC_SYNONYMS, Synonym
 from config.keys import BROKER_KEYS
+from config.retention import parse_limit
 
 Choice = Callable[[Sequence[str]], str]
 
 
 def _choose_largest(values: Sequence[str]) -> str:
     """Returns the largest value, where a negative value means "no limit" and so counts as the largest."""
-    return max(values, key=lambda each: math.inf if int(each) < 0 else int(each))
+    return max(values, key=parse_limit)
 
 
 def _choose_smallest(values: Sequence[str]) -> str:

@@ -12,9 +12,9 @@ from admin.settings import SOURCES
 from client.configs import TOPIC, Entry, Resource
 from client.topics import Topic
 from commands.cluster_file.omissions import Omissions
-from commands.cluster_file.topics import POLICY, RETENTION_KEYS, parse_limit
 from common.listing import some_of
 from config.keys import TOPIC_KEYS
+from config.retention import POLICY, RETENTION_KEYS, parse_limit, parse_policies
 
 
 class InheritedSettings:
@@ -63,5 +63,5 @@ class InheritedSettings:
 
 def _keeps_most(key: str, values: set[str]) -> str:
     if key == POLICY:
-        return ",".join(sorted(set.intersection(*({word.strip() for word in each.split(",")} for each in values))))
+        return ",".join(sorted(set.intersection(*map(parse_policies, values))))
     return max(values, key=parse_limit)

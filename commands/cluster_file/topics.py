@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
@@ -22,32 +21,18 @@ from commands.cluster_file.declarations import Declarations, Settings
 from common.listing import some_of
 from config.definition import ConfigError, parse_type
 from config.dynamic import TOPIC_SYNONYMS
+from config.retention import DELETING_KEYS, LIMITS, POLICY, RETENTION_KEYS, UNCLEAN_ELECTION, is_reduction, parse_limit
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS
 
 CLUSTER: Final = Resource(BROKER, "")
-POLICY: Final = "cleanup.policy"
 DELETES: Final = "deletes records"
 MAY_DELETE: Final = "may delete records"
 """The warning for a change whose effect is uncertain: whether it deletes records depends on the default settings of a
 broker that is unreachable.
 """
-_LIMITS: Final = {
-    "retention.ms": "delete",
-    "retention.bytes": "delete",
-    "delete.retention.ms": "compact",
-    "min.compaction.lag.ms": "compact",
-}
-"""The topic settings that can delete records when they are lowered.
-
-Each maps to the cleanup.policy under which the setting takes effect.
-"""
-_SWITCHES: Final = {"remote.storage.enable": "false", "unclean.leader.election.enable": "true"}
-"""The boolean topic settings that can delete records when they are changed. Each maps to its dangerous value."""
-RETENTION_KEYS: Final = (POLICY, *_LIMITS)
-_RISKY_KEYS: Final = (*RETENTION_KEYS, *_SWITCHES)
-_TOPIC_KEY_OF: Final = {each.name: key for key in _RISKY_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
+_TOPIC_KEY_OF: Final = {each.name: key for key in DELETING_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
 _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
     *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
@@ -65,32 +50,12 @@ class BrokerUnavailableError(ClientError):
     """Raised when a node cannot forward a request to another broker."""
 
 
-def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
-    """Whether changing the setting `key` to `new` can delete records of a topic whose current settings are `config`.
-
-    `new_policy` is the topic's cleanup.policy after the change.
-
-    If `config` lacks the current value of `key` or of cleanup.policy, the function assumes the worst. It then returns
-    True for every key that can affect deletion.
-    """
-    if key not in _RISKY_KEYS:
-        return False
-    old, policy = (config[each].value if each in config else None for each in (key, POLICY))
-    if old is None or policy is None:
-        return True
-    if key == POLICY:
-        return not _words(new) <= _words(old)
-    if key in _SWITCHES:
-        return new.strip().lower() == _SWITCHES[key] != old.lower()
-    return parse_limit(new) < parse_limit(old) and _LIMITS[key] in _words(policy) | _words(new_policy)
-
-
-def parse_limit(text: str) -> float:
-    return math.inf if int(text) < 0 else int(text)
+def _deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
+    return is_reduction(key, {name: each.value for name, each in config.items()}, {POLICY: new_policy, key: new})
 
 
 def _raises_limit(key: str, new: str, config: Config) -> bool:
-    return key in _LIMITS and parse_limit(new) > parse_limit(config[key].value or "-1")
+    return key in LIMITS and parse_limit(new) > parse_limit(config[key].value or "-1")
 
 
 def retention_part(client: Client, wanted: Declarations) -> Declarations:
@@ -118,12 +83,8 @@ def _configs_that_keep_most(config: Config) -> Iterator[Config]:
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
-        values = {POLICY: policy, **dict.fromkeys(_LIMITS, "-1"), "unclean.leader.election.enable": "false"}
+        values = {POLICY: policy, **dict.fromkeys(LIMITS, "-1"), UNCLEAN_ELECTION: "false"}
         yield config | {key: replace(config[key], value=values[key]) for key in own & values.keys()}
-
-
-def _words(text: str) -> set[str]:
-    return {word.strip().lower() for word in text.split(",")} - {""}
 
 
 def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int]]:
@@ -160,7 +121,7 @@ class TopicPlanner:
         wanted = self._wanted
         affects_all = any(key in _TOPIC_KEY_OF for key in wanted.cluster.values)
         declared = {name: topic for name, topic in wanted.topics.items() if name in self._existing}
-        keys = {*_RISKY_KEYS, *_RELATED_KEYS, *(key for topic in declared.values() for key in topic.config)}
+        keys = {*DELETING_KEYS, *_RELATED_KEYS, *(key for topic in declared.values() for key in topic.config)}
         names = self._existing if affects_all else [name for name, topic in declared.items() if topic.config]
         self._configs = self._describe(TOPIC, names, sorted(keys))
         for name, topic in declared.items():
@@ -211,24 +172,24 @@ class TopicPlanner:
 
         def describe(broker: int) -> dict[str, Config] | None:
             with suppress(BrokerUnavailableError, RefusedError):  # Its defaults then count as unknown.
-                return self._describe(TOPIC, self._configs, _RISKY_KEYS, broker)
+                return self._describe(TOPIC, self._configs, DELETING_KEYS, broker)
             return None
 
         return {broker: each for broker, each in self._client.map_by_key(describe, brokers).items() if each is not None}
 
     def _risk(self, name: str, key: str, new: str, new_policy: str) -> str | None:
-        if key not in _RISKY_KEYS:
+        if key not in DELETING_KEYS:
             return None
         known = self._configs_of_brokers
         configs = [self._configs[name], *(each[name] for each in known.values())]
-        if any(deletes_records(key, new, each, new_policy) for each in configs):
+        if any(_deletes_records(key, new, each, new_policy) for each in configs):
             return DELETES
         # A node cannot ask a person, and while it waited for a stopped replica, a running one would go on deleting.
         asked_all_running = self._running_brokers is not None and known.keys() >= set(self._running_brokers)
         enough = any if asked_all_running and all(_raises_limit(key, new, each) for each in configs) else all
         is_known = all(enough(broker in known for broker in each.replicas) for each in self._existing[name].partitions)
         unknown = () if is_known else _configs_that_keep_most(self._configs[name])
-        return MAY_DELETE if any(deletes_records(key, new, each, new_policy) for each in unknown) else None
+        return MAY_DELETE if any(_deletes_records(key, new, each, new_policy) for each in unknown) else None
 
     def _topic_risk(self, name: str, key: str) -> str | None:
         values = self._wanted.topics[name].config
