@@ -11,11 +11,20 @@ backup has an id, and two nodes exchange these ids when they connect (`broker/ne
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Final, TypeVar
 
 import msgspec
 
+from protocol.errors import ApiError, ErrorCode
 from protocol.schema import Bytes, Int16, Message, request, response
+
+T = TypeVar("T")
+
+ADMIN_CALLS_CLIENT_ID: Final = "__barnabas_admin"
+"""The client id for the calls of administrators (`admin/broker_calls.py`).
+
+Release 0.9.0 does not offer the API to this id, so it is never sent a call that it would log as a denied request.
+"""
 
 
 class BarnabasBackupRequest(Message):
@@ -43,3 +52,11 @@ def read_call_tag(call: bytes) -> str:
         return msgspec.msgpack.decode(call, type=_Tagged).type
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return ""
+
+
+def decode_call(call: bytes, call_type: type[T]) -> T:
+    """Decodes a call to the private API. Raises ApiError if it is not a valid `call_type`."""
+    try:
+        return msgspec.msgpack.decode(call, type=call_type)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None

@@ -18,6 +18,7 @@ from broker.metadata.encoded import EncodedResponse, encode_response
 from broker.network.server.login_steps import refuse_login
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID
 from protocol.extensions.migration_call import MIGRATION_CLIENT_ID
 from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -26,7 +27,7 @@ _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
 """The API keys for client metrics (KIP-714). If the node exposes no metrics, these APIs are not advertised, so that
 clients do not start pushing metrics.
 """
-_PRIVATE_CLIENT_IDS: Final = (apis.PRIVATE_CLIENT_ID, MIGRATION_CLIENT_ID)
+_PRIVATE_CLIENT_IDS: Final = (apis.PRIVATE_CLIENT_ID, ADMIN_CALLS_CLIENT_ID, MIGRATION_CLIENT_ID)
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 ApiRanges = tuple[tuple[int, int, int], ...]

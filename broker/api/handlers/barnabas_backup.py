@@ -3,11 +3,12 @@
 Each request contains one call, such as `CompareReplicas` or `RecopyLog`. Each call has a tag that names its type. The
 tag decides which component handles the call.
 
-Every call needs the ClusterAction permission, except for `ReadSeries`, which reads time series.
+Calls need the ClusterAction permission, except for those in `_CLIENT_CALLS`.
 """
 
 from __future__ import annotations
 
+import importlib
 from collections.abc import Awaitable, Callable
 from typing import Final
 
@@ -19,7 +20,13 @@ from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackup
 CLIENT_CALL_BYTES_MAX: Final = 1 << 16
 """The size limit for a call that the private API parses before it checks the sender's ClusterAction permission.
 
-ReadSeries calls do not need that permission, so they must fit within this size.
+The calls in `_CLIENT_CALLS` do not need that permission, so they must fit within this size.
+"""
+_CLIENT_CALLS: Final[dict[str, tuple[str, Operation | None]]] = {
+    "ReadSeries": ("read_series", None),
+}
+"""The calls of commands and the console, by tag: the module with their `handle_call`, and the permission that they
+need on the cluster. With None, the handler checks permissions itself. A module is imported at its first call.
 """
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
@@ -40,9 +47,11 @@ _HANDLERS: Final[dict[str, _Handler]] = {
 
 
 async def handle(request: BarnabasBackupRequest, context: RequestContext) -> BarnabasBackupResponse:
-    if len(request.call) <= CLIENT_CALL_BYTES_MAX and read_call_tag(request.call) == "ReadSeries":
-        from broker.api.handlers.read_series import handle_call  # only needed with a console
-
+    if len(request.call) <= CLIENT_CALL_BYTES_MAX and (row := _CLIENT_CALLS.get(read_call_tag(request.call))):
+        module, operation = row
+        if operation is not None:
+            context.require(operation, ResourceType.CLUSTER)
+        handle_call = importlib.import_module(f"{__package__}.{module}").handle_call
         return BarnabasBackupResponse(reply=await handle_call(request.call, context))
     context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
     handler = _HANDLERS.get(read_call_tag(request.call), _call_backup)

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 from functools import cache
 
-import msgspec
-
 from broker.api.handlers.context import RequestContext
 from broker.environment.time_slicing import compute_in_slices
 from broker.series.query import read_series
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.backup_api import decode_call
 from protocol.extensions.serialization import to_msgpack
 from protocol.extensions.series_call import POINTS_KEPT, ReadSeries
 
@@ -23,10 +22,7 @@ async def handle_call(data: bytes, context: RequestContext) -> bytes:
     node = context.node
     if node.series is None:
         raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE)
-    try:
-        call = msgspec.msgpack.decode(data, type=ReadSeries)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
+    call = decode_call(data, ReadSeries)
     if call.resolution not in POINTS_KEPT:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"there are no series with the resolution {call.resolution}")
 
