@@ -1,10 +1,12 @@
 """Shows a form, and applies its change when the user submits it.
 
-If the change fails, the form is shown again with the error.
+If the change fails, the form is shown again with the error. A change that has a preview is applied only if the user
+confirms that preview (`previews.py`), and a form that is submitted twice is applied once (`submissions.py`).
 """
 
 from __future__ import annotations
 
+import secrets
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
@@ -15,14 +17,19 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from client.errors import ClientError
+from gateway.console.changes.previews import CONFIRMATION, Preview, digest_of
+from gateway.console.changes.submissions import FORM_ID, Outcome, Submissions
 from gateway.console.pages import Pages, redirect_after_change
 from gateway.console.problems import text_of
 from gateway.console.request_context import RequestContext
-from gateway.http.forms import form_of
+from gateway.http.forms import form_of, token_of
 
 SPREAD_S: Final = 3.0
 PAUSE_S: Final = 0.02
 REFUSED: Final = 400
+PROBLEM_CHARS_MAX: Final = 10_000
+"""Limits the memory of a remembered failure, whose message may quote a large field."""
+OUTDATED: Final = "Nothing was changed, because the page was out of date. Check it again."
 
 
 class FormAction(NamedTuple):
@@ -34,6 +41,12 @@ class FormAction(NamedTuple):
     """Applies the change, and returns the URL of the page to show next. Raises ClientError."""
     done: str
     """Selects the success message to show after the change. It is a key of `pages.DONE`."""
+    preview: Callable[[RequestContext], Preview | None] = lambda context: None
+    """Returns what the change would do with the current fields, or None if there is nothing to confirm.
+
+    The template shows it with the macro `confirm` of `parts.html`. It is called again just before `do`, so it must read
+    its state from the cluster, and not from the last poll. Raises ClientError if the change is not possible.
+    """
 
 
 def no_context(context: RequestContext) -> Mapping[str, Any]:
@@ -53,28 +66,58 @@ def wait_until(is_shown: Callable[[], object]) -> None:
         return  # The change was made, even if the user may not see it.
 
 
-def route_of(change: FormAction, pages: Pages) -> Route:
+def route_of(change: FormAction, pages: Pages, submissions: Submissions) -> Route:
     def ask(request: Request, filled: Mapping[str, str], problem: str = "") -> Response:
+        preview, confirmation = None, ""
         with RequestContext(request, filled) as context:
             values = change.ask(context)
-        status = REFUSED if problem else 200
-        return pages.show(request, change.template, status, fields=context.fields, problem=problem, **values)
+            try:
+                preview = change.preview(context)
+            except ClientError as error:
+                problem = text_of(error, context.user_context.user)
+        if preview is not None:
+            confirmation = preview.make_confirmation(request.scope["path"], context.fields, time.time())
+        return pages.show(
+            request,
+            change.template,
+            REFUSED if problem else 200,
+            fields=context.fields,
+            problem=problem,
+            form_id=secrets.token_urlsafe(),
+            preview=preview,
+            preview_plan=preview.plan if preview else "",
+            confirmation=confirmation,
+            **values,
+        )
 
-    def do(request: Request, filled: Mapping[str, str]) -> Response:
+    def do(request: Request, filled: Mapping[str, str]) -> Outcome:
         context = RequestContext(request, filled)
         try:
             with context:
+                preview = change.preview(context)
+                if CONFIRMATION in filled:
+                    if preview is None or not preview.is_confirmed(request.scope["path"], context.fields, time.time()):
+                        return Outcome(problem=OUTDATED)
+                elif preview is not None:
+                    return Outcome()
                 address = change.do(context)
         except ClientError as error:
-            return ask(request, filled, text_of(error, context.user_context.user))
+            return Outcome(problem=text_of(error, context.user_context.user)[:PROBLEM_CHARS_MAX])
         context.user_context.poller.refresh()
-        return redirect_after_change(address, change.done)
+        return Outcome(address)
+
+    def submit(request: Request, filled: Mapping[str, str]) -> Response:
+        if not filled.get(FORM_ID):
+            return ask(request, filled, OUTDATED)
+        key = digest_of((token_of(request), str(request.url), filled))
+        address, problem = submissions.run_once(key, lambda: do(request, filled))
+        return redirect_after_change(address, change.done) if address else ask(request, filled, problem)
 
     async def handle(request: Request) -> Response:
         filled = await form_of(request) if request.method == "POST" else {}
         # The `check` button re-renders the form, which is too large for a URL.
         return await run_in_threadpool(
-            do if request.method == "POST" and "check" not in filled else ask, request, filled
+            submit if request.method == "POST" and "check" not in filled else ask, request, filled
         )
 
     return Route(change.path, handle, methods=["GET", "POST"])

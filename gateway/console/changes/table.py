@@ -11,7 +11,14 @@ from gateway.console.views.transactions import one_transaction
 
 CHANGES: Final = (
     FormAction("/new-topic", "topics/new.html", no_context, topics.create, "created"),
-    FormAction("/topics/{topic}/delete", "topics/delete.html", before_deletion, topics.delete_topic, "deleted"),
+    FormAction(
+        "/topics/{topic}/delete",
+        "topics/delete.html",
+        before_deletion,
+        topics.delete_topic,
+        "deleted",
+        topics.preview_deletion,
+    ),
     FormAction("/topics/{topic}/empty", "topics/empty.html", before_deletion, topics.empty, "deleted"),
     FormAction("/topics/{topic}/extend", "topics/extend.html", topics.before_extension, topics.extend, "saved"),
     FormAction("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),

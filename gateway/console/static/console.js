@@ -128,6 +128,7 @@ async function filter(form) {
 
 document.addEventListener("input", ({ target }) => {
   if (target.form?.matches("[data-filter]")) filter(target.form);
+  if (target.form && !target.closest("#preview")) $("#preview", target.form)?.remove(); // It showed the earlier input.
 });
 
 document.addEventListener("change", ({ target }) => {

@@ -23,7 +23,7 @@ from protocol.ids import TopicPartition
 from protocol.records.record import Header, Record
 from tests.features.console import shop
 from tests.features.console.conftest import Served
-from tests.features.console.forms import ORIGIN, filled, send
+from tests.features.console.forms import ORIGIN, filled, open_form, send
 from tests.features.console.shop import await_leaders
 from tests.support.asgi import ask
 from tests.support.hanging_transaction import make_hanging
@@ -65,6 +65,28 @@ def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
         assert send(served.app, "/topics/letters/delete").headers["location"] == "/topics"
         assert "letters" not in topic_names(client)
     assert "letters" not in ask(served.app, "/topics").text
+
+
+def test_a_form_that_is_sent_twice_acts_once(served: Served) -> None:
+    form = open_form(served.app, "/new-topic")
+    assert [form.submit(name="twice", partitions="1").page.status for _ in range(2)] == [303, 303]
+    form = open_form(served.app, "/topics/twice/produce")
+    written = [form.submit(value=value).page for value in ("a", "a", "b")]
+    written.append(send(served.app, "/topics/twice/produce", value="a"))
+    assert [each.headers["location"][-1] for each in written] == ["0", "0", "1", "2"]
+    form = open_form(served.app, "/topics/twice/delete")
+    assert [form.confirm().page.headers["location"] for _ in range(2)] == ["/topics", "/topics"]
+
+
+def test_an_old_page_does_not_delete_a_new_topic_of_the_same_name(served: Served) -> None:
+    create(served, "reused")
+    old = open_form(served.app, "/topics/reused/delete")
+    assert old.submit().page.status == 200
+    assert send(served.app, "/topics/reused/delete").status == 303
+    create(served, "reused")
+    refused = old.confirm()
+    assert refused.page.status == 400 and "Nothing was changed" in refused.page.text
+    assert refused.confirm().page.status == 303
 
 
 def test_a_rejected_form_keeps_its_input_and_says_why(served: Served) -> None:
