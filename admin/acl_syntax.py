@@ -152,7 +152,7 @@ def matches_spec(wanted: AclSpec, pattern: Pattern, entry: Entry, *, with_wider:
     if wanted.principal not in (None, entry.principal):
         return False
     if wanted.patterns and not any(
-        pattern == each or (with_wider and _covers(pattern, each)) for each in wanted.patterns
+        covers(pattern, each) if with_wider else pattern == each for each in wanted.patterns
     ):
         return False
     return not wanted.operations or any(
@@ -163,13 +163,14 @@ def matches_spec(wanted: AclSpec, pattern: Pattern, entry: Entry, *, with_wider:
     )
 
 
-def _covers(pattern: Pattern, wanted: Pattern) -> bool:
+def covers(pattern: Pattern, wanted: Pattern) -> bool:
+    """Whether `pattern` matches every resource that `wanted` matches."""
     assert pattern.name is not None and wanted.name is not None
     if pattern.type != wanted.type:
         return False
     if pattern.pattern is PatternType.PREFIXED:
         return wanted.name.startswith(pattern.name)
-    return pattern.name == WILDCARD
+    return pattern.name == WILDCARD or pattern == wanted
 
 
 def kind_word(pattern: Pattern) -> str:

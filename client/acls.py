@@ -89,8 +89,15 @@ def delete_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> N
 
     If `entries` is empty, all of the pattern's entries are deleted.
     """
-    filters = [_filter(pattern, entry) for entry in entries] or [_filter(pattern, None)]
+    _delete(client, [_filter(pattern, entry) for entry in entries] or [_filter(pattern, None)])
 
+
+def delete_all_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> None:
+    """Deletes exactly the given ACLs with one request, so that an interruption leaves all of them or none."""
+    _delete(client, [_filter(pattern, entry) for pattern, entries in acls.items() for entry in entries])
+
+
+def _delete(client: Client, filters: list[DeleteAclsRequest.DeleteAclsFilter]) -> None:
     def attempt() -> None:
         for result in client.ask(DeleteAclsRequest(filters=filters), DeleteAclsResponse).filter_results:
             check(result.error_code, result.error_message, "alter")

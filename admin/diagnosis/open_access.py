@@ -1,8 +1,9 @@
-"""Finds broker settings that give everyone access. Applies only to clusters that `barnabas init` set up."""
+"""Finds broker settings that give everyone access."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -19,7 +20,8 @@ _ANONYMOUS: Final = "User:ANONYMOUS"
 
 
 def collect_open_access(client: Client, snapshot: Snapshot, broker: Broker, entries: Sequence[Entry]) -> None:
-    """Stores in `broker.open_access` the ways in which the broker's settings give everyone access.
+    """Stores in `broker.open_access` the ways in which the broker's settings give everyone access, if `barnabas init`
+    has set it up.
 
     `entries` are the broker's settings from DescribeConfigs. DescribeConfigs hides the values of the authorizer's
     settings, such as super.users. If these values matter, they are fetched with another request.
@@ -35,13 +37,21 @@ def collect_open_access(client: Client, snapshot: Snapshot, broker: Broker, entr
         return
     try:
         hidden = _ask_hidden_settings(client, broker.id)
-    except (ClientError, msgspec.DecodeError) as error:
+    except ClientError as error:
         snapshot.unknown[f"whether node {broker.id} requires ACLs"] = str(error)
         return
     if authorizer.is_everyone_allowed(hidden):
         broker.open_access.append(OpenAccess.WITHOUT_ACL)
     if has_anonymous_users and _ANONYMOUS in authorizer.split_super_users(hidden.get(authorizer.SUPER_USERS) or ""):
         broker.open_access.append(OpenAccess.ANONYMOUS_SUPER_USER)
+
+
+def allows_without_acl(client: Client, broker_id: int) -> bool:
+    """Whether a broker lets every user use the resources that have no ACL. Raises ClientError if that is unknown."""
+    resource = Resource(BROKER, str(broker_id))
+    if not describe_configs(client, [resource], keys=[authorizer.ALLOW_EVERYONE])[resource]:
+        return False
+    return authorizer.is_everyone_allowed(_ask_hidden_settings(client, broker_id))
 
 
 def _has_listener_without_login(settings: Mapping[str, str | None]) -> bool:
@@ -63,5 +73,6 @@ def _ask_hidden_settings(client: Client, broker_id: int) -> dict[str, str | None
     resource = Resource(BROKER, str(broker_id))
     for each in describe_configs(client, [resource], keys=[SETTINGS_STATUS_KEY])[resource]:
         if each.name == SETTINGS_STATUS_KEY and each.value:
-            return msgspec.json.decode(each.value, type=dict[str, str | None])
+            with suppress(msgspec.DecodeError):
+                return msgspec.json.decode(each.value, type=dict[str, str | None])
     raise ClientError("its release does not report the authorizer's settings")

@@ -13,6 +13,7 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from admin.acl_rules import build_acls
 from barnabas.test_node.errors import InvalidRequestError
 from barnabas.testing.messages import CreateClient
 from client.acls import create_all_acls
@@ -23,7 +24,7 @@ from client.users import describe_passwords
 from commands.setup import users
 from commands.setup.arguments import parse_client_name
 from commands.setup.certificates import build_authority
-from commands.setup.client_acls import RequestedAccess, build_acls, choose_rules
+from commands.setup.client_acls import RequestedAccess, choose_rules
 from commands.setup.client_files import plan_client_files
 from commands.setup.client_settings import ClusterAccess
 from commands.setup.node_settings import CLIENT_SECURITY, CLIENTS, NODE_NAME, build_stores

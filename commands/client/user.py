@@ -12,11 +12,13 @@ from client.errors import ClientError
 from client.name_matching import match_names
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
-from commands.terminal.questions import confirm, describe_names
+from commands.terminal.questions import ask, confirm, describe_names
 from commands.terminal.rows import Column, show, warn
+from common.escaping import escape
 from common.exits import OK
 
 if TYPE_CHECKING:
+    from admin.user_leftovers import Leftovers
     from client.client import Client
 
 _MECHANISMS: Final = ("SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -42,6 +44,11 @@ def add(parser: argparse.ArgumentParser) -> None:
 
     delete = add_action(actions, "delete", delete_users, "delete users", asks=True)
     add_names(delete, "user", "a name, or a pattern", count="+")
+    delete.add_argument(
+        "--with-acls",
+        action="store_true",
+        help="also remove their ACLs and quotas; default: ask, or keep them with --yes",
+    )
 
 
 def list_users(options: argparse.Namespace) -> int:
@@ -84,6 +91,7 @@ def change_password(options: argparse.Namespace) -> int:
 
 def delete_users(options: argparse.Namespace) -> int:
     from admin.revocation import check_not_built_in, describe_open_sessions
+    from admin.user_leftovers import find_leftovers
     from client.users import alter_passwords, describe_passwords
     from protocol.sasl.scram import MECHANISMS
 
@@ -92,17 +100,35 @@ def delete_users(options: argparse.Namespace) -> int:
         users = describe_passwords(client)
         names = match_names(options.names, users, "user")
         confirm(f"Delete {describe_names(names, 'user')}?", options.yes)
+        # With --yes alone they stay: a script may delete a user and create it again, and expect the same access.
+        leftovers = find_leftovers(client, names) if options.with_acls or not options.yes else []
+        removed = _choose_leftovers(leftovers, is_agreed=options.with_acls)
         warn(*describe_open_sessions(client))
 
         def delete(name: str) -> list[dict[str, str]]:
             check_not_built_in(client, name)
             for each in sorted(users[name]):
                 alter_passwords(client, name, {}, [MECHANISMS[each]])
+            if name in removed:
+                try:
+                    removed[name].remove(client)
+                except ClientError as error:
+                    attempts.fail(name, error)
             return [{"user": name, "result": "deleted"}]
 
         rows = attempts.run_each(client, delete, names)
     show(rows, _RESULTS, output_format(options))
     return attempts.code
+
+
+def _choose_leftovers(leftovers: list[Leftovers], *, is_agreed: bool) -> dict[str, Leftovers]:
+    """Lists the users' ACLs and quotas, and returns those that are to be removed, by user."""
+    lines = [f"{each.user}: {line}" for each in leftovers for line in each.describe()]
+    for line in lines:
+        print(escape(line), file=sys.stderr)
+    warn(*(f"{each.user}: {reason}" for each in leftovers for reason in each.kept))
+    question = "Remove the listed ACLs and quotas too? Otherwise they apply to any other login with the same name."
+    return {each.user: each for each in leftovers} if lines and (is_agreed or ask(question)) else {}
 
 
 def _set_password(client: Client, options: argparse.Namespace, mechanisms: Iterable[str]) -> None:

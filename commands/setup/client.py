@@ -9,13 +9,14 @@ import os
 from collections.abc import Mapping, Set
 from pathlib import Path
 
+from admin.acl_rules import Rule, build_acls, describe_rules, find_rules
 from admin.generated_passwords import is_generated_password
 from admin.revocation import describe_open_sessions
-from client.acls import EVERYTHING, create_all_acls, delete_acls, describe_acls
+from client.acls import EVERYTHING, create_all_acls, delete_all_acls, describe_acls
 from client.client import Client
 from client.users import describe_passwords
 from commands.setup import client_acls, users
-from commands.setup.client_acls import DEAD_LETTERS, RequestedAccess, Rule
+from commands.setup.client_acls import DEAD_LETTERS, RequestedAccess
 from commands.setup.client_files import (
     VERSION,
     describe_access,
@@ -87,14 +88,14 @@ def _plan_acls(
     """
     name: str = options.name
     acls = describe_acls(client, EVERYTHING)
-    present = client_acls.find_rules(acls, name)
-    copied = client_acls.find_rules(acls, options.like) if options.like else set()
+    present = find_rules(acls, name)
+    copied = find_rules(acls, options.like) if options.like else set()
     if options.like == name:
         raise SetupError(f"--like needs a second user, as in `barnabas client {name}-2 --like {name}`")
     if options.like and not copied:
         raise SetupError(f"User:{options.like} has no ACLs to copy: `barnabas acl list` shows the users that have some")
     # An earlier release may have given the prefix of dead letter topics to a client, whose topics must stay its own.
-    is_prefix_taken = f"{DEAD_LETTERS}." in client_acls.find_prefixes(client_acls.find_rules(acls, DEAD_LETTERS))
+    is_prefix_taken = f"{DEAD_LETTERS}." in client_acls.find_prefixes(find_rules(acls, DEAD_LETTERS))
     if is_new and name == DEAD_LETTERS and not is_prefix_taken:
         raise SetupError(f"the prefix `{name}.` is for the dead letter topics of all clients: choose another name")
     requested = RequestedAccess(
@@ -108,11 +109,11 @@ def _plan_acls(
     rules = client_acls.choose_rules(name, present, requested, is_new=is_new)
     if options.register_schemas:
         _check_denials(name, client_acls.find_schema_denials(acls, name, rules))
-    details = client_acls.describe_rules(rules - present)
-    details += [f"remove: {line}" for line in client_acls.describe_rules(present - rules)]
+    details = describe_rules(rules - present)
+    details += [f"remove: {line}" for line in describe_rules(present - rules)]
     if is_new:
         inherited = (present & rules) - client_acls.choose_rules(name, set(), requested, is_new=True)
-        details += [f"keep: {line}" for line in client_acls.describe_rules(inherited)]
+        details += [f"keep: {line}" for line in describe_rules(inherited)]
         # The name may belong to a user with a certificate or OAuth, which is visible only in its ACLs. The right to
         # register schemas is no sign of that: a deleted client leaves it behind.
         if inherited - {client_acls.WRITE_SCHEMAS}:
@@ -123,9 +124,7 @@ def _plan_acls(
 
 
 def _check_denials(name: str, denials: Mapping[str, Set[Rule]]) -> None:
-    listed = "; ".join(
-        f"User:{user} has `{line}`" for user, rules in denials.items() for line in client_acls.describe_rules(rules)
-    )
+    listed = "; ".join(f"User:{user} has `{line}`" for user, rules in denials.items() for line in describe_rules(rules))
     if any(each.host == WILDCARD for rules in denials.values() for each in rules):
         raise SetupError(
             f"{name} could not register schemas, because a denial overrides its right to write to {SCHEMAS_TOPIC}: "
@@ -139,9 +138,9 @@ def _change_acls(client: Client, name: str, before: Set[Rule], after: Set[Rule])
     # Denials come first, so that an interruption never leaves a wildcard without its exceptions.
     for permission in (Permission.DENY, Permission.ALLOW):
         if added := [each for each in after - before if each.permission is permission]:
-            create_all_acls(client, client_acls.build_acls(added, name))
-    for pattern, entries in client_acls.build_acls(before - after, name).items():
-        delete_acls(client, pattern, entries)
+            create_all_acls(client, build_acls(added, name))
+    if removed := before - after:
+        delete_all_acls(client, build_acls(removed, name))
 
 
 def _check_name(installation: Installation, client: Client, name: str) -> bool:

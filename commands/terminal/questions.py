@@ -26,9 +26,14 @@ def confirm(question: str, is_agreed: bool) -> None:
         question = f"[{saved}] {question}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise NotConfirmedError(f"{escape(question)} Without a terminal, confirm with --yes. Nothing was done.")
-    print(f"{escape(question)} [y/N] ", end="", file=sys.stderr, flush=True)
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+    if not ask(question):
         raise NotConfirmedError("Nothing was done.")
+
+
+def ask(question: str) -> bool:
+    """Asks a yes-or-no question on the terminal. The default is no."""
+    print(f"{escape(question)} [y/N] ", end="", file=sys.stderr, flush=True)
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
 def describe_names(names: Sequence[str], kind: str) -> str:

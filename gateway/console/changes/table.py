@@ -42,7 +42,7 @@ CHANGES: Final = (
     ),
     FormAction("/access/users/new", "access/password.html", no_context, users.create, "created"),
     FormAction("/access/users/password", "access/password.html", users.one_user, users.change_password, "saved"),
-    FormAction("/access/users/delete", "access/delete_user.html", users.one_user, users.delete, "deleted"),
+    FormAction("/access/users/delete", "access/delete_user.html", users.before_deletion, users.delete, "deleted"),
     FormAction("/access/acls/new", "access/new_acl.html", acls.choices, acls.create, "created"),
     FormAction("/access/acls/delete", "access/delete_acl.html", acls.one_acl, acls.delete, "deleted"),
     FormAction("/access/quotas/set", "access/set_quota.html", quotas.choices, quotas.set_quota, "saved"),

@@ -235,6 +235,18 @@ def test_a_user_is_created_given_a_new_password_and_deleted(served: Served) -> N
     assert ask(served.app, "/access/users/delete?name=nobody").status == 404
 
 
+def test_a_deleted_user_loses_its_acls_and_quotas_only_on_request(served: Served) -> None:
+    acl = {"principal": "leaver", "kind": "topic", "name": "minutes", "may-read": "1"}
+    assert send(served.app, "/access/acls/new", **acl).status == 303
+    assert send(served.app, "/access/quotas/set", user="leaver", key="request_percentage", value="5").status == 303
+    for ticked in ("", "1"):
+        assert send(served.app, "/access/users/new", name="leaver", password="1", again="1").status == 303
+        page = ask(served.app, "/access/users/delete?name=leaver").text
+        assert "ACL allow read topic minutes" in page and "quota user leaver request_percentage=5" in page
+        assert send(served.app, "/access/users/delete?name=leaver", **{"with-acls": ticked}).status == 303
+    wait_until(lambda: all("leaver" not in ask(served.app, f"/access/{tab}").text for tab in ("acls", "quotas")))
+
+
 def test_an_acl_is_added_and_removed_individually(served: Served) -> None:
     def current_acls() -> set[tuple[str | None, str, str]]:
         with served.connect() as client:

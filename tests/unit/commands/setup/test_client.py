@@ -7,15 +7,12 @@ from base64 import b64decode
 
 import pytest
 
+from admin.acl_rules import Rule, build_acls, describe_rules, find_rules
 from client.acls import Pattern
 from client.addresses import Address
 from commands.setup.client_acls import (
     RequestedAccess,
-    Rule,
-    build_acls,
     choose_rules,
-    describe_rules,
-    find_rules,
     find_schema_denials,
 )
 from commands.setup.client_files import VERSION, plan_client_files
