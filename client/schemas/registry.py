@@ -89,9 +89,19 @@ class Association(msgspec.Struct, frozen=True, rename="camel"):
     frozen: bool | None = None
 
 
+_DESCRIPTION: Final = re.compile(r"""description:['"](.*?)(?:', additionalInfo:'.*)?['"]\}$""", re.DOTALL)
+_DETAILS: Final = ("{oldSchema", "{validateFields", "{compatibility")
+
+
 class Verdict(NamedTuple):
     is_compatible: bool
     messages: list[str]
+
+    @property
+    def reasons(self) -> list[str]:
+        """The reasons for an incompatibility as sentences, without the copy of the old schema that `messages` has."""
+        messages = [each for each in self.messages if not each.startswith(_DETAILS)]
+        return list(dict.fromkeys(found[1] if (found := _DESCRIPTION.search(each)) else each for each in messages))
 
 
 class _Verdict(msgspec.Struct):

@@ -26,7 +26,6 @@ from commands.schemas.subjects import (
     live_versions,
     parse_versions,
     prefix_errors,
-    reasons_of,
     register,
     version_of,
 )
@@ -263,7 +262,7 @@ def _check_compatibility(registry: Registry, options: argparse.Namespace, *, is_
     if not is_new:
         with prefix_errors(options.file):
             verdict = check(registry, options.subject, definition, options.version)
-        return verdict.is_compatible, [] if verdict.is_compatible else reasons_of(verdict)
+        return verdict.is_compatible, [] if verdict.is_compatible else verdict.reasons
     try:  # Registries disagree about a subject without versions.
         registry.parsed(definition, options.subject, is_new=True)
     except UnusableSchemaError as error:

@@ -19,7 +19,7 @@ from client.schemas.registry import Definition, Reference, Registry
 from commands.cluster_file.changes import UNDOES_DELETION, Change, Plan, is_temporary
 from commands.cluster_file.declarations import Subject
 from commands.cluster_file.history import schema_digest
-from commands.schemas.subjects import check, check_locally, live_versions, parse_versions, reasons_of, register
+from commands.schemas.subjects import check, check_locally, live_versions, parse_versions, register
 from common.read_ahead import read_ahead
 from schemas import InvalidSchemaError, Schema, levels, parse
 
@@ -216,7 +216,7 @@ class SubjectPlanner:
         registry, name = self._registry, subject.name
         if known is not None and versions:
             verdict = self._check(name, known)
-            return [] if verdict.is_compatible else reasons_of(verdict) or ["The registry gives no reason."]
+            return [] if verdict.is_compatible else verdict.reasons or ["The registry gives no reason."]
         earlier = self._schemas_of(name) + self._new.get(name, [])
         return check_locally(registry, name, schema, earlier, self._levels.get(name))
 

@@ -7,7 +7,8 @@ from typing import Any, Final
 
 from client.errors import ClientError
 from client.schemas.errors import RegistryRefusedError
-from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference, Registry
+from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference
+from gateway.console.changes.previews import Preview
 from gateway.console.pages import address
 from gateway.console.request_context import Fields, RequestContext
 from gateway.console.views.lists import int_of
@@ -18,40 +19,36 @@ TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
 
 
 def draft(context: RequestContext) -> Mapping[str, Any]:
-    """Returns the template values of the form that registers a schema.
-
-    The form starts with the subject's latest schema. After the user presses the check button, the form also shows
-    whether the entered schema is compatible.
-    """
+    """Returns the template values of the form that registers a schema. It starts with the subject's latest schema."""
     registry, fields = context.serde.registry, context.fields
-    found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}
-    if "check" in fields:
-        try:
-            return found | _check_schema(registry, _subject(fields), _definition(fields))
-        except ClientError as error:
-            return found | {"faults": [str(error)]}
     if fields["subject"] and "schema" not in fields:
         latest = registry.version(fields["subject"])
         references = "\n".join(f"{each.name}={each.subject}:{each.version}" for each in latest.references or ())
         filled = {"schema": spread(latest), "type": latest.schema_type, "references": references}
-        return found | {"draft": Fields(fields | filled)}
-    return found
+        fields = Fields(fields | filled)
+    return {"draft": fields, "types": TYPES}
 
 
-def _check_schema(registry: Registry, subject: str, definition: Definition) -> dict[str, Any]:
+def check(context: RequestContext) -> Preview | None:
+    """Checks the entered schema. The preview shows its changed lines, or None if the subject is new."""
+    if "schema" not in context.fields:
+        return None
+    registry, subject, definition = context.serde.registry, _subject(context.fields), _definition(context.fields)
+    inputs = ("subject", "type", "schema", "references")
     try:
         latest = registry.version(subject)
     except RegistryRefusedError as error:
         if error.status != 404:
             raise
         registry.parsed(definition, subject)
-        return {"verdict": "The schema is valid, and will be the first version of a new subject."}
+        return Preview(None, inputs, state=None)
     if known := registry.look_up(subject, definition):
-        return {"faults": [f"The subject already has this schema, as version {known.version}."]}
+        raise ClientError(f"The subject already has this schema, as version {known.version}")
     verdict = registry.check(subject, definition)
     if not verdict.is_compatible:
-        return {"faults": verdict.messages or ["The schema is not compatible with the subject's earlier versions."]}
-    return {"verdict": "The schema is compatible with the subject.", "lines": list(changed_lines(latest, definition))}
+        reasons = "; ".join(each.rstrip(".") for each in verdict.reasons) or "the registry gives no reason"
+        raise ClientError(f"The schema is not compatible with the subject's earlier versions: {reasons}")
+    return Preview(list(changed_lines(latest, definition)), inputs, state=(latest.version, latest.id))
 
 
 def register(context: RequestContext) -> str:

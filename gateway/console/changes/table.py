@@ -29,7 +29,7 @@ CHANGES: Final = (
     ),
     FormAction("/group/replay", "groups/replay.html", groups.replay_form, groups.replay, "replayed"),
     FormAction("/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted"),
-    FormAction("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved"),
+    FormAction("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved", schemas.check),
     FormAction("/schemas/level", "schemas/level.html", schemas.level, schemas.set_level, "saved"),
     FormAction("/schema/delete", "schemas/delete.html", schemas.deletion_form, schemas.delete, "deleted"),
     FormAction("/transaction/abort", "transactions/abort.html", one_transaction, transactions.abort, "aborted"),

@@ -15,7 +15,6 @@ from commands.client.schema import LEVELS
 from commands.connecting.target import SCHEMA_REGISTRY
 from commands.schemas.files import read_schema
 from commands.schemas.locator import registry_of, usual_url
-from commands.schemas.subjects import reasons_of
 from schemas.levels import Level
 
 TEXT = '{\n  "type": "enum", "name": "E", "doc": "Größe",\n  "symbols": ["A"]\n}'
@@ -94,7 +93,7 @@ def test_reasons_are_the_sentences_of_any_registry() -> None:
         "plain words",
         "{oldSchemaVersion: 1}",
     ]
-    assert reasons_of(Verdict(False, messages)) == ["The field 'a' is new", "A property 'b' is new", "plain words"]
+    assert Verdict(False, messages).reasons == ["The field 'a' is new", "A property 'b' is new", "plain words"]
 
 
 def test_the_command_offers_all_levels() -> None:
