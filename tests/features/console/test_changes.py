@@ -9,13 +9,16 @@ from typing import Any
 from confluent_kafka import Consumer, Producer
 
 from client.acls import EVERYTHING, describe_acls
+from client.addresses import parse_addresses
 from client.groups import commit, committed
 from client.offsets import list_offsets
 from client.produce import write_record
 from client.producer import NewRecord
 from client.quotas import describe_quotas
+from client.settings import Settings
 from client.topics import NewTopic, describe_topics, topic_names
 from gateway.console.changes.table import CHANGES
+from gateway.console.serving import console_of
 from gateway.console.views.records import record_at
 from protocol.acls import Operation
 from protocol.constants import EARLIEST, LATEST
@@ -28,6 +31,7 @@ from tests.features.console.shop import await_leaders
 from tests.support.asgi import ask
 from tests.support.hanging_transaction import make_hanging
 from tests.support.queues import queue_with_dead_letters, reject_all
+from tests.support.registry import running_registry
 from tests.support.waiting import DEADLINE_S, wait_until
 
 
@@ -136,6 +140,24 @@ def test_a_record_that_is_sent_again_keeps_its_bytes(served: Served) -> None:
             assert send(served.app, address, **{**filled(served.app, address), "to": "second-try"}).status == 303
             again = record_at(client, TopicPartition("second-try", 0), offset)
             assert (again.key, again.value, again.headers) == (key, value, headers)
+
+
+def test_schemas_are_checked_and_guard_their_topic(served: Served, tmp_path) -> None:
+    create(served, "untyped", partitions="1")
+    create(served, "typed", partitions="1")
+    with running_registry(tmp_path, served.bootstrap) as registry:
+        app = console_of(parse_addresses(served.bootstrap), Settings(), registry_url=registry.url)
+        checked = open_form(app, "/schemas/new").submit(subject="typed-value", schema='"string"')
+        assert "Nothing was changed" in checked.confirm(subject="typed-value", schema='"int"').page.text
+        assert checked.confirm(subject="typed-value", schema='"string"').page.status == 303
+        refused = send(app, "/schemas/new", subject="typed-value", schema='"int"')
+        assert "not compatible" in refused.text and "errorType" not in refused.text and "oldSchema" not in refused.text
+
+        send(app, "/topics/untyped/produce", value="plain")
+        again = {**filled(app, "/topics/untyped/produce?like=0-0"), "to": "typed"}
+        assert "The values of typed have a schema" in send(app, "/topics/untyped/produce?like=0-0", **again).text
+        forced = send(app, "/topics/untyped/produce?like=0-0", **again, force="1")
+        assert forced.headers["location"] == "/topics/typed/records/0/0"
 
 
 def test_dead_letters_are_listed_and_replayed(served: Served) -> None:
