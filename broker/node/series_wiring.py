@@ -16,7 +16,14 @@ from broker.series.persister import SeriesPersister
 from broker.series.recorder import SeriesRecorder
 from broker.series.sampler import SeriesSampler
 from broker.series.series_file import SeriesFile
-from protocol.apis import API_VERSIONS, SASL_HANDSHAKE
+from protocol.apis import (
+    API_VERSIONS,
+    CONSUMER_GROUP_DESCRIBE,
+    DESCRIBE_GROUPS,
+    SASL_HANDSHAKE,
+    SHARE_GROUP_DESCRIBE,
+    STREAMS_GROUP_DESCRIBE,
+)
 from protocol.errors import ErrorCode
 from protocol.extensions.files import TIME_SERIES
 from protocol.extensions.series_call import NodeValues
@@ -30,6 +37,8 @@ _NEGOTIATIONS: Final = (API_VERSIONS, SASL_HANDSHAKE)
 """The APIs whose errors do not count as failed requests, because clients learn the supported versions and SASL
 mechanisms from these errors.
 """
+_GROUP_DESCRIPTIONS: Final = (CONSUMER_GROUP_DESCRIBE, DESCRIBE_GROUPS, SHARE_GROUP_DESCRIBE, STREAMS_GROUP_DESCRIBE)
+"""The APIs that clients try in turn to learn a group's type. GROUP_ID_NOT_FOUND is a normal response to them."""
 
 
 def start_series(
@@ -64,12 +73,21 @@ def start_series(
 
 
 def _read_node(broker: BrokerRole, spaces: Collection[DiskSpace], out_of_sync: OutOfSyncReplicas) -> NodeValues:
-    errors = [served.stats.errors for key, served in broker.dispatcher.served.items() if key not in _NEGOTIATIONS]
     return NodeValues(
         cpu_s=process_cpu_s(),
-        failed_requests=sum(count for each in errors for code, count in each.items() if code not in _ROUTINE_CODES),
+        failed_requests=sum(
+            count
+            for api, served in broker.dispatcher.served.items()
+            for code, count in served.stats.errors.items()
+            if not _is_routine(api, code)
+        ),
         memory_bytes=resident_bytes() or None,
         free_disk_bytes=min((each.free_bytes for each in spaces if each.free_bytes is not None), default=None),
         connections=len(list(broker.server.connections)),
         replicas_out_of_sync=out_of_sync.take_peak(),
     )
+
+
+def _is_routine(api: int, code: int) -> bool:
+    is_other_type = api in _GROUP_DESCRIPTIONS and code == ErrorCode.GROUP_ID_NOT_FOUND
+    return code in _ROUTINE_CODES or api in _NEGOTIATIONS or is_other_type

@@ -14,12 +14,14 @@ from client.groups import commit
 from client.series import ask_series, with_series_access
 from client.settings import Settings
 from client.topics import NewTopic
+from gateway.console.serving import console_of
 from protocol.extensions.files import TIME_SERIES
 from protocol.extensions.series_call import MINUTES, ReadSeries
 from protocol.ids import TopicPartition
 from tests.features.console import shop
 from tests.features.console.browser import faults, log_in, serving, tab, visit
 from tests.features.console.secured import PLAIN_PASSWORD, PLAIN_USER, secured
+from tests.support.asgi import ask
 from tests.support.kafka_commands import Commands
 from tests.support.librdkafka import produce
 from tests.support.node import running_node
@@ -146,6 +148,24 @@ def test_a_restricted_user_sees_no_other_names_or_totals(browser, after_incident
             assert "payroll" not in page.content() and "salaries" not in page.content()
         assert "need the permission to describe the cluster" in visit(page, "/nodes")
         expect(page.locator(".plot")).to_have_count(0)
+
+
+def test_the_page_of_a_group_causes_no_failed_requests(after_incident):
+    addresses = parse_addresses(after_incident[0].bootstrap)
+    app = console_of(addresses, Settings())
+
+    def await_points():
+        """Returns the failed requests so far, once a whole further sample has been taken."""
+        call = ReadSeries(resolution=MINUTES, count=1000, with_node=True)
+        with Client(addresses, with_series_access(Settings())) as client:
+            count = ask_series(client, addresses[0], call).recorded_samples
+            wait_until(lambda: ask_series(client, addresses[0], call).recorded_samples >= count + 2)
+            return sum(each.node.failed_requests for each in ask_series(client, addresses[0], call).points if each.node)
+
+    assert ask(app, "/group?id=billing").status == 200
+    before = await_points()
+    assert [ask(app, f"{path}?id=billing").status for path in ("/group", "/group/explanation")] == [200, 200]
+    assert await_points() == before
 
 
 def test_the_bundle_has_the_series(after_incident, tmp_path):
