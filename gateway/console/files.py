@@ -5,7 +5,7 @@ They are always sent as attachments, because a browser could otherwise render a 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Generator
+from collections.abc import AsyncIterator, Generator, Mapping
 from functools import partial
 
 from starlette.concurrency import run_in_threadpool
@@ -15,8 +15,9 @@ from starlette.responses import Response, StreamingResponse
 
 from client.errors import ClientError
 from gateway.console.records import download
+from gateway.console.records.cursor import parse_cursor
 from gateway.console.records.json_paths import parse_columns
-from gateway.console.records.reading import leaderless_notes
+from gateway.console.records.reading import check_not_recreated, leaderless_notes
 from gateway.console.request_context import RequestContext
 from gateway.console.views.records import (
     formats_in,
@@ -27,26 +28,31 @@ from gateway.console.views.records import (
     topic_in,
     undecoded_note,
 )
+from gateway.http.forms import form_of
 
 
-def all_records(request: Request) -> Response:
+async def all_records(request: Request) -> Response:
     """Returns a CSV or JSON Lines download of all records that match the request's query.
 
-    The query parameters are the same as for the console's list of records.
+    The query parameters are the same as for the console's list of records. The list also passes the cursor of its first
+    page as `first`, because a start such as `2h` or "newest" would mean other offsets by now.
     """
+    return await run_in_threadpool(_start_download, request, await form_of(request) if request.method == "POST" else {})
+
+
+def _start_download(request: Request, filled: Mapping[str, str]) -> Response:
     is_csv = request.query_params.get("as") == "csv"
     columns = parse_columns(request.query_params.get("columns", ""))
     write = partial(download.as_csv, columns=list(columns.values())) if is_csv else download.as_json
 
     def pieces() -> Generator[bytes, None, None]:
-        with RequestContext(request) as context:
+        with RequestContext(request, filled) as context:
             topic, search = topic_in(context), search_in(context, formats_in(context, has_defaults=False))
             for note in leaderless_notes(topic.leaderless):
                 raise ClientError(f"{note} The file would be incomplete: choose a partition, or try again later")
-            cursor, is_committed = (
-                start_cursor(context.client, topic, context.fields),
-                bool(context.fields["committed"]),
-            )
+            first, is_committed = context.fields["first"], bool(context.fields["committed"])
+            cursor = parse_cursor(first) if first else start_cursor(context.client, topic, context.fields)
+            check_not_recreated(topic, cursor)
             notes = yield from download.lines(
                 context.client, topic.name, cursor, search, write, is_committed=is_committed
             )

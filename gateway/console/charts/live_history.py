@@ -38,8 +38,8 @@ class Point(NamedTuple):
     """The total size of the topics in bytes. None if the brokers do not report sizes."""
     topic_rates: Figures
     group_lags: Figures
-    partial_lags: frozenset[str]
-    """The groups whose total lag is incomplete, because the lag of at least one partition is unknown."""
+    partial_lags: Mapping[str, int]
+    """The groups whose lag is unknown in some partition, each with the number of partitions in which it is known."""
     lacks_ends: tuple[int, ...] = ()
     """The brokers whose end offsets are missing from the poll."""
     lacks_groups: tuple[int, ...] = ()
@@ -67,7 +67,11 @@ def append_sample(
     Points that are too old are dropped.
     """
     last = points[-1] if points else None
-    partial = frozenset(each.group for each in rates.groups if not each.lag_is_whole)
+    partial = {
+        each.group: len(sample.positions[each.group].keys() & sample.ends.keys()) if sample else 0
+        for each in rates.groups
+        if not each.lag_is_whole
+    }
     new = Point(
         at_s,
         rates.records_per_s,
@@ -82,8 +86,10 @@ def append_sample(
     return (*(each for each in points[1 - POINTS_MAX :] if 0 < at_s - each.at_s <= SHOWN_S), new)
 
 
-def list_exact_lags(points: Sequence[Point], group: str) -> list[tuple[float, float]]:
-    lags = [(each.at_s, each.group_lags.of(group)) for each in points if group not in each.partial_lags]
+def list_comparable_lags(points: Sequence[Point], group: str) -> list[tuple[float, float]]:
+    """Returns a group's lag in the polls that knew it in as many partitions as the last one, as (seconds, lag)."""
+    alike = [each for each in points if each.partial_lags.get(group) == points[-1].partial_lags.get(group)]
+    lags = [(each.at_s, each.group_lags.of(group)) for each in alike]
     return [(at_s, lag) for at_s, lag in lags if lag is not None]
 
 

@@ -6,6 +6,9 @@ above every value in the first part. The lag is shrinking only in the opposite c
 
 Samples that are a minute apart can still rise for a while by chance, if each comes a little later after a commit. Such
 a rise is at most what arrives between two commits, so a change of that size is no trend.
+
+A lag that has risen without pause for longer than any interval of commits is judged by that rise alone. An earlier
+drop, for example when the group's offsets were moved, would otherwise hide the rise for as long as it is in the period.
 """
 
 from __future__ import annotations
@@ -39,12 +42,15 @@ def measure_trend(
     """Returns how fast a group's lag is growing, in records per second.
 
     The result is negative if the lag is shrinking, 0 if it is steady, and None if the trend is unknown.
-    `written_per_s` is the rate at which the group's topics get records.
+    `written_per_s` is the rate at which the group's topics get records. If the lag is only partly known, `history`
+    must cover the same partitions, and the result is the trend in those.
     """
-    if not group.lag_is_whole:
-        return None
     if not group.lag:
-        return 0.0
+        return 0.0 if group.lag_is_whole else None
+    noise = max(NOISE_RECORDS_MIN, NOISE_S * written_per_s)
+    rise = _find_last_rise(history)
+    if rise and rise[-1][0] - rise[0][0] > END_S_MIN and rise[-1][1] - rise[0][1] > noise:
+        history = rise
     if not is_long_enough(history):
         return None
     span_s = history[-1][0] - history[0][0]
@@ -58,6 +64,12 @@ def measure_trend(
         opposite = {Progress.FALLING_BEHIND, Progress.STUCK}
     else:
         return 0.0
-    is_noise = abs(slope) * span_s <= max(NOISE_RECORDS_MIN, NOISE_S * written_per_s)
+    is_noise = abs(slope) * span_s <= noise
     # The progress is more recent, and is that of the worst partition. A page must not show the opposite beside it.
     return None if is_noise or progress in opposite else slope
+
+
+def _find_last_rise(history: LagHistory) -> LagHistory:
+    """Returns the samples since the lag last fell."""
+    start = next((at for at in range(len(history) - 1, 0, -1) if history[at][1] < history[at - 1][1]), 0)
+    return history[start:]

@@ -116,15 +116,22 @@ def read(
     client: Client, topic: TopicState, cursor: Cursor, search: Search, count: int, columns: Sequence[Path] = ()
 ) -> Page:
     """Reads the next page of at most `count` matching records, starting at `cursor`. Raises ClientError."""
-    is_recreated = bool(cursor.topic_id and topic.id) and cursor.topic_id != topic.id
     if cursor.direction is Direction.LIVE:
-        return _read_live(client, topic, cursor, search, count, columns, is_recreated=is_recreated)
-    if is_recreated:
-        raise ClientError(f"{topic.name} was deleted and created again: open the topic again")
+        return _read_live(client, topic, cursor, search, count, columns)
+    check_not_recreated(topic, cursor)
     readable = set(topic.readable)
     spans = {number: span for number, span in cursor.spans.items() if number in readable}
     page = _read_spans(client, topic.name, cursor._replace(spans=spans), search, count, columns)
     return page._replace(notes=[*leaderless_notes(cursor.spans.keys() - readable), *page.notes])
+
+
+def check_not_recreated(topic: TopicState, cursor: Cursor) -> None:
+    if _is_recreated(topic, cursor):
+        raise ClientError(f"{topic.name} was deleted and created again: open the topic again")
+
+
+def _is_recreated(topic: TopicState, cursor: Cursor) -> bool:
+    return bool(cursor.topic_id and topic.id) and cursor.topic_id != topic.id
 
 
 def leaderless_notes(partitions: Collection[int]) -> list[str]:
@@ -132,20 +139,14 @@ def leaderless_notes(partitions: Collection[int]) -> list[str]:
 
 
 def _read_live(
-    client: Client,
-    topic: TopicState,
-    cursor: Cursor,
-    search: Search,
-    count: int,
-    columns: Sequence[Path],
-    *,
-    is_recreated: bool,
+    client: Client, topic: TopicState, cursor: Cursor, search: Search, count: int, columns: Sequence[Path]
 ) -> Page:
     """Returns the next page of the live view, which shows records as they arrive.
 
     A partition without a leader keeps its read position. If records arrive too quickly, the older ones are skipped,
     unless the user is searching.
     """
+    is_recreated = _is_recreated(topic, cursor)
     notes = ["The topic was deleted and created again. Its last records may be missing."] if is_recreated else []
     before = {} if is_recreated else cursor.spans
     spans, truncated = follow_ends(client, topic.name, before, topic.readable)

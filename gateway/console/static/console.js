@@ -31,21 +31,32 @@ const problem = (text) => Object.assign(document.createElement("p"), { className
 
 // Parts that change by themselves.
 
+// Returns a function that focuses the same element in the part's newer content. Many rows can have the same link, so
+// it counts the links that are alike. If the link itself has changed, it takes the element in the same place.
+function rememberFocus(part) {
+  const all = () => $$("a, button, summary, [tabindex]", part);
+  const name = (each) => `${each.tagName} ${each.getAttribute("href") ?? each.ariaLabel ?? each.textContent}`;
+  const focused = document.activeElement;
+  const alike = () => all().filter((each) => name(each) === name(focused));
+  const place = all().indexOf(focused);
+  if (place < 0) return () => {};
+  const placeAmongAlike = alike().indexOf(focused);
+  return () => (alike()[placeAmongAlike] ?? all()[place])?.focus({ preventScroll: true });
+}
+
 // Takes the newer content. Focus, open details and the scroll position stay, and selected text is left alone.
 function renew(old, page) {
   const found = page.getElementById(old.id);
   const selection = getSelection();
   if (!found || found.innerHTML === old.innerHTML) return;
   if (!selection.isCollapsed && old.contains(selection.anchorNode)) return;
-  const focusable = "a, button, summary, [tabindex]";
-  const name = (each) => `${each.tagName} ${each.getAttribute("href") ?? each.ariaLabel ?? each.textContent}`;
-  const focused = old.contains(document.activeElement) && name(document.activeElement);
+  const refocus = rememberFocus(old);
   const opened = new Map($$("summary", old).map((each) => [each.textContent, each.parentNode.open]));
   const scrolled = $(".wide", old)?.scrollLeft;
   old.replaceChildren(...found.childNodes);
   for (const each of $$("summary", old)) each.parentNode.open = opened.get(each.textContent) ?? each.parentNode.open;
   if (scrolled) $(".wide", old)?.scrollTo(scrolled, 0);
-  if (focused) $$(focusable, old).find((each) => name(each) === focused)?.focus({ preventScroll: true });
+  refocus();
   labelAxes();
   point();
 }

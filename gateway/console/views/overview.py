@@ -27,7 +27,7 @@ def overview(context: RequestContext) -> Mapping[str, Any]:
         "charts": charts,
         "partitions": sum(row.partitions for row in rows),
         "busiest": sorted(rows, key=lambda row: (-row.records_per_s, -(row.size or 0)))[:FEW],
-        "behind": sorted(cluster.readers, key=charts.find_peak, reverse=True)[:FEW],
+        "behind": sorted(cluster.readers, key=lambda each: (each.lag, charts.find_peak(each)), reverse=True)[:FEW],
     }
 
 

@@ -230,6 +230,10 @@ def test_live_records_come_on_top_and_the_figures_follow(page: Page, producer: P
         producer.flush()
         expect(page.locator(ROWS).first).to_contain_text(value)
     expect(page.locator("#facts")).to_contain_text("2 records")
+    paused = page.get_by_text("Paused while a record is open")
+    for is_open in (True, False):
+        page.locator(ROWS).first.click()
+        expect(paused).to_be_visible(visible=is_open)
     page.keyboard.press("Escape")
     expect(page.get_by_text("Go on")).to_be_visible()
 
@@ -243,6 +247,18 @@ def test_lag_and_its_chart_update_automatically(page: Page, served: Served) -> N
     expect(page.locator(".now b")).to_have_text("2")
     page.locator(".plot svg").hover(position={"x": page.locator(".plot").evaluate("e => e.clientWidth") - 1, "y": 9})
     expect(page.locator(".pointed")).to_have_text(re.compile(r":\d\d\s2$"))
+
+
+def test_a_refresh_keeps_the_focus_in_its_row(page: Page, served: Served) -> None:
+    with served.connect() as client:
+        commit(client, "focused", {TopicPartition("orders", number): 1 for number in range(3)})
+        visit(page, "/group?id=focused")
+        row = page.locator("#list tbody tr").last
+        for offset, link in enumerate((row.get_by_role("link").first, row.get_by_role("link").last), 2):
+            link.focus()
+            commit(client, "focused", {TopicPartition("orders", 2): offset})
+            expect(row.get_by_role("link").last).to_have_text(str(offset))
+            expect(link).to_be_focused()
 
 
 def test_a_group_without_consumers_has_a_page(page: Page) -> None:
@@ -343,11 +359,15 @@ def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
     page.get_by_label("Subject").fill("a/b c")
     check('{"type": "nonsense"}', "nonsense")
     assert page.get_by_role("button", name="Register").count() == 0
+    check('"string"', "first version")
+    page.get_by_role("textbox", name="Schema").fill('"int"')
+    expect(page.get_by_role("button", name="Register")).to_have_count(0)
     check(shop.payment_schema(), "first version")
     page.get_by_role("button", name="Register").click()
     page.get_by_text("New version").click()
     harder = shop.payment_schema({"name": "iban", "type": "string"})
     check(harder, "has no default")
+    assert "{" not in page.get_by_role("alert").inner_text()
     assert page.get_by_role("button", name="Register").count() == 0
     visit(page, "/schemas/level?subject=a/b+c")
     page.get_by_label("FORWARD:").check()

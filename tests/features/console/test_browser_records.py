@@ -105,7 +105,7 @@ def choose(page, name, value):
 
 def download(page, text):
     with page.expect_download() as started:
-        page.get_by_role("link", name=text).click()
+        page.locator(".download").get_by_text(text).click()
     return Path(started.value.path()).read_text(encoding="utf-8-sig").splitlines()
 
 

@@ -8,6 +8,8 @@ import json
 import re
 import time
 from html import unescape
+from types import SimpleNamespace
+from urllib.parse import urlencode
 
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -20,7 +22,8 @@ from client.reader import FetchConfig
 from client.records import delete_records
 from client.schemas.wire import framed
 from client.settings import Settings
-from client.topics import NewTopic
+from client.topics import NewTopic, delete_topics, topic_names
+from common import quantities
 from gateway.console.records import download
 from gateway.console.records.cursor import Cursor, Direction, Span
 from gateway.console.records.fetching import SingleFetcher
@@ -32,7 +35,7 @@ from tests.features.console.conftest import Served
 from tests.features.console.shop import create
 from tests.support.asgi import ask
 from tests.support.registry import record_schema, running_registry
-from tests.support.waiting import DEADLINE_S
+from tests.support.waiting import DEADLINE_S, wait_until
 
 ORDERS = 700
 SCRIPT = "<script>alert(1)</script>"
@@ -155,6 +158,41 @@ def test_a_download_continues_after_retention_and_counts_the_loss(served, monkey
         *records, last = map(json.loads, ask(served.app, f"/topics/{topic}/download").text.splitlines())
     assert [each["offset"] for each in records] == offsets
     assert last == {"error": f"This download is incomplete: Up to {deleted} deleted before being read."}
+
+
+def test_a_download_has_the_records_of_its_list(served, monkeypatch):
+    def link(text, label):
+        return unescape(re.search(f'href="([^"]+)"[^>]*>{label}<', text)[1])
+
+    now_s = time.time()
+    with served.connect() as client:
+        create(client, NewTopic("recent", 1))
+        for number in range(60):
+            write(client, "recent", b"%d" % number)
+        first = ask(served.app, "/topics/recent?from=time&at=1h&until=0s").text
+        newest = ask(served.app, "/topics/recent").text
+        write(client, "recent", b"newer than the list")
+        with monkeypatch.context() as patch:
+            patch.setattr(quantities, "time", SimpleNamespace(time=lambda: now_s + 7200))
+            for text in (first, ask(served.app, link(first, "Later")).text, newest):
+                lines = ask(served.app, link(text, "JSON lines")).text.splitlines()
+                assert [json.loads(line)["offset"] for line in lines] == list(range(60))
+        delete_topics(client, ["recent"])
+        wait_until(lambda: "recent" not in topic_names(client))
+        create(client, NewTopic("recent", 1))
+    assert "deleted and created again" in ask(served.app, link(newest, "CSV")).text
+
+
+def test_a_search_says_that_nothing_matches(app):
+    def last_page(address):
+        text = ask(app, address).text
+        link = re.search(r'href="([^"]+)" data-way', text)
+        return last_page(unescape(link[1])) if link else text
+
+    assert "No matches" in last_page("/topics/orders?q=absent")
+    # The 50 matches fill the first page, and the last one has none.
+    query = urlencode({"q": "id<50", "by": "field", "from": "oldest"})
+    assert "No matches" not in last_page(f"/topics/orders?{query}")
 
 
 def test_a_download_fails_beyond_the_log(app, served):
