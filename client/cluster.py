@@ -41,11 +41,18 @@ def check_cluster_permission(client: Client, operation: Operation) -> None:
 
     Clusters before Kafka 2.8 do not report the user's permissions, so the check passes there.
     """
+    if has_cluster_permission(client, operation) is False:
+        raise RefusedError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, None, operation.name.lower())
+
+
+def has_cluster_permission(client: Client, operation: Operation) -> bool | None:
+    """Whether the user may perform an operation on the cluster resource. None if the cluster does not tell."""
     request = DescribeClusterRequest(include_cluster_authorized_operations=True)
     with suppress(UnsupportedApiError):
         granted = client.retry(lambda: client.ask(request, DescribeClusterResponse)).cluster_authorized_operations
-        if granted >= 0 and not granted & 1 << operation:
-            raise RefusedError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, None, operation.name.lower())
+        if granted >= 0:
+            return bool(granted & 1 << operation)
+    return None
 
 
 def describe_quorum_request() -> DescribeQuorumRequest:

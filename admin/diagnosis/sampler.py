@@ -23,14 +23,13 @@ from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
 from client.errors import ClientError, UnreachableError, UnsupportedApiError, check
+from client.group_offsets import committed_at, start_offsets_at
 from client.groups import DEAD, EMPTY, SHARE
 from client.offsets import offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
-from client.share_groups import offsets_request, positions_in
 from client.subscriptions import Subscriptions, ask_subscriptions
 from protocol.constants import LATEST
 from protocol.ids import TopicPartition
-from protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
@@ -227,13 +226,13 @@ def _share_positions(
     client: Client, broker: int, groups: list[str], ends: Mapping[TopicPartition, int]
 ) -> dict[str, dict[TopicPartition, int]]:
     return {
-        found.group_id: {
+        group: {
             partition: each.offset if each.lag is None or partition not in ends else ends[partition] - each.lag
-            for partition, each in positions_in(found).items()
+            for partition, each in found.items()
             if each is not None
         }
-        for found in client.ask(offsets_request(groups), DescribeShareGroupOffsetsResponse, broker).groups
-        if not found.error_code
+        for group, found in start_offsets_at(client, broker, groups).items()
+        if not isinstance(found, ClientError)
     }
 
 
@@ -242,22 +241,11 @@ def _positions_of(client: Client, broker: int, groups: list[str]) -> dict[str, d
 
     A group for which the broker returns an error is left out.
     """
-    make = OffsetFetchRequest.OffsetFetchRequestGroup
     try:
-        request = OffsetFetchRequest(groups=[make(group_id=group, topics=None) for group in groups])
-        response = client.ask(request, OffsetFetchResponse, broker, newest=9, oldest=8)
+        found = committed_at(client, broker, groups)
     except UnsupportedApiError:
         return {group: _positions_of_one(client, broker, group) for group in groups[:SINGLE_GROUPS_AT_ONCE]}
-    return {
-        found.group_id: {
-            TopicPartition(topic.name, each.partition_index): each.committed_offset
-            for topic in found.topics
-            for each in topic.partitions
-            if each.committed_offset >= 0 and not each.error_code
-        }
-        for found in response.groups
-        if not found.error_code
-    }
+    return {group: each for group, each in found.items() if not isinstance(each, ClientError)}
 
 
 def _positions_of_one(client: Client, broker: int, group: str) -> dict[TopicPartition, int]:

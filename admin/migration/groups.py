@@ -15,12 +15,12 @@ from admin.migration.plan import matches
 from admin.migration.stored_state import GROUPS_MAX
 from client.any_group import find_group, positions_of
 from client.client import Client
-from client.errors import ClientError, RefusedError, UnsupportedApiError
+from client.cluster import has_cluster_permission
+from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, EMPTY, SHARE, Group, Listing, list_all_groups, stable_offsets
 from common.listing import some_of
 from protocol.acls import Operation
 from protocol.errors import ErrorCode
-from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 
 class SourceGroups(NamedTuple):
@@ -57,7 +57,7 @@ def read_groups(migration: Migration, topics: Collection[str]) -> SourceGroups:
     listings = {name: Listing(name, "", "", group_type) for name, group_type in known.items()} | _list_groups(migration)
     chosen = [each for name, each in sorted(listings.items()) if not matches(name, choices.excluded_groups)]
     with migration.source.naming_errors():
-        if not _sees_all_groups(client):
+        if not has_cluster_permission(client, Operation.DESCRIBE):
             migration.reporter.warn(
                 "the source may list only the groups that the login may describe; add others with --group"
             )
@@ -77,16 +77,6 @@ def read_groups(migration: Migration, topics: Collection[str]) -> SourceGroups:
 def quote_empty(name: str) -> str:
     """Old Java consumers without a group.id commit under the empty name."""
     return name or "''"
-
-
-def _sees_all_groups(client: Client) -> bool:
-    """Whether the login is known to have Describe on the cluster. Kafka tells that since 2.8."""
-    request = DescribeClusterRequest(include_cluster_authorized_operations=True)
-    try:
-        granted = client.retry(lambda: client.ask(request, DescribeClusterResponse)).cluster_authorized_operations
-    except UnsupportedApiError:
-        return False
-    return granted >= 0 and bool(granted & 1 << Operation.DESCRIBE)
 
 
 def _read_group(client: Client, listing: Listing, topics: frozenset[str]) -> GroupState:

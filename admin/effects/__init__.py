@@ -1,0 +1,16 @@
+"""Works out what a change will do, before it is made. The commands, `apply`, the console and the finish of a migration
+all print the sentences of this package, and ask where it says so.
+
+| change | function |
+|---|---|
+| deleting topics | `topics.predict_topic_deletion` |
+| trimming or emptying topics | `topics.plan_trim`, then `topics.predict_trim` |
+| the settings of topics, a broker or the cluster | `settings.predict_settings` |
+
+Each returns `deletions.Deletions`. Nothing here changes the cluster, and only Kafka's own requests are needed. What
+cannot be read is reported as unknown, never as harmless.
+
+A *loss* is a range of offsets at the start of a partition, from which a change deletes records. A *reader* is a group
+or a queue (share group) with offsets in a topic. Records are counted by their offsets, so the numbers include
+transaction markers and the gaps that compaction has left.
+"""

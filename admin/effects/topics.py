@@ -1,0 +1,118 @@
+"""Predicts what deleting, trimming or emptying topics does."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from admin.effects.deletions import Cause, Deletions, Loss, Rule, count_deletions
+from admin.effects.logs import LogReader
+from admin.effects.readers import TIMEOUT_S, Readers, find_readers
+from client.advice import command
+from client.client import Client
+from client.cluster import has_cluster_permission
+from client.configs import TOPIC, Resource, describe_broker_configs, describe_configs
+from client.errors import ClientError
+from client.offsets import Offsets, leaders, list_offsets
+from common.listing import some_of
+from config.migration import SOURCE_KEY
+from config.retention import COMPACT, POLICY, parse_policies
+from protocol.acls import Operation
+from protocol.constants import EARLIEST, LATEST
+from protocol.ids import TopicPartition
+
+_AUTO_CREATE: Final = "auto.create.topics.enable"
+
+
+def predict_topic_deletion(client: Client, topics: Collection[str]) -> Deletions:
+    """Returns what deleting the topics loses. That needs a confirmation even if they are empty."""
+    reader = LogReader(client)
+    logs = reader.read_offsets(leaders(client, topics))
+    losses = [Loss(key, Rule(Cause.TOPIC), log.start, log.stop, log.stop) for key, log in logs.items()]
+    compacted = _select_compacted(_read_settings(client, topics))
+    deletions = count_deletions(losses, reader.unknown, find_readers(client, topics), compacted)
+    if not _creates_topics(client):
+        return deletions
+    return deletions._replace(notes=[f"A running client can create a deleted topic again, because of {_AUTO_CREATE}."])
+
+
+def _creates_topics(client: Client) -> bool:
+    """Whether a broker is known to create the topics that clients ask for."""
+    with suppress(ClientError), client.timeout(TIMEOUT_S):
+        if has_cluster_permission(client, Operation.DESCRIBE_CONFIGS):
+            found = describe_broker_configs(client, client.view().nodes, keys=[_AUTO_CREATE])
+            return any(each.value == "true" for entries in found.values() for each in entries)
+    return False
+
+
+class Trim(NamedTuple):
+    """The partitions that are to be trimmed, as they are now."""
+
+    starts: Offsets
+    ends: Offsets
+    compacted: Collection[str]
+    refused: Mapping[str, str]
+    """The topics that cannot be trimmed, each with the reason."""
+
+    def select(self, before: Mapping[TopicPartition, int]) -> Offsets:
+        """Returns the new start offsets of the partitions that lose records before the offsets `before`."""
+        return {key: offset for key, offset in self._find_moved(before).items() if key.topic not in self.refused}
+
+    def list_refusals(self, before: Mapping[TopicPartition, int]) -> dict[str, str]:
+        """Returns those of the `refused` topics that have records before the offsets `before`."""
+        return {key.topic: self.refused[key.topic] for key in self._find_moved(before) if key.topic in self.refused}
+
+    def _find_moved(self, before: Mapping[TopicPartition, int]) -> Offsets:
+        wanted = {key: min(before[key], end) for key, end in sorted(self.ends.items()) if key in before}
+        return {key: offset for key, offset in wanted.items() if offset > self.starts[key]}
+
+
+def plan_trim(client: Client, partitions: Collection[TopicPartition]) -> Trim:
+    """Reads the partitions' offsets. Raises ClientError if one has no leader, since it could not be trimmed."""
+    settings = _read_settings(client, {each.topic for each in partitions})
+    refused = {topic: reason for topic, values in settings.items() if (reason := _find_obstacle(topic, values))}
+    starts, ends = (
+        {key: each.offset for key, each in list_offsets(client, dict.fromkeys(partitions, place)).items()}
+        for place in (EARLIEST, LATEST)
+    )
+    if leaderless := [each for each in partitions if each not in starts or each not in ends]:
+        raise ClientError(f"{some_of(sorted(leaderless))} cannot be trimmed without a leader: nothing was deleted")
+    return Trim(starts, ends, _select_compacted(settings), refused)
+
+
+def predict_trim(
+    client: Client, trim: Trim, before: Mapping[TopicPartition, int], readers: Readers | None = None
+) -> Deletions:
+    """Returns what deleting the records before these offsets loses. To empty topics, pass `trim.ends`.
+
+    The `readers` are looked up unless the caller has them.
+    """
+    losses = [Loss(key, Rule(Cause.TRIM), trim.starts[key], end, end) for key, end in trim.select(before).items()]
+    if not losses:
+        return Deletions()
+    readers = readers or find_readers(client, {each.partition.topic for each in losses})
+    return count_deletions(losses, {}, readers, trim.compacted)
+
+
+def _find_obstacle(topic: str, values: Mapping[str, str | None]) -> str | None:
+    if values.get(SOURCE_KEY):
+        return f"An unfinished copy cannot be trimmed. Finish it first with `{command('migrate', 'topics')}`."
+    if parse_policies(values.get(POLICY)) == {COMPACT}:
+        allow = command("config", "set", "topic", names=[topic, f"{POLICY}=compact,delete"])
+        return (
+            "A compacted topic cannot be trimmed or emptied. Delete single keys with tombstones, or allow trimming, "
+            f"which also turns on the topic's retention:\n  {allow}"
+        )
+    return None
+
+
+def _read_settings(client: Client, topics: Collection[str]) -> dict[str, dict[str, str | None]]:
+    """Leaves out the topics whose settings the login may not read, because deleting does not need that right."""
+    resources = [Resource(TOPIC, each) for each in sorted(topics)]
+    found = describe_configs(client, resources, keys=[POLICY, SOURCE_KEY], skips_deleted=True, skips_denied=True)
+    return {topic.name: {each.name: each.value for each in entries} for topic, entries in found.items()}
+
+
+def _select_compacted(settings: Mapping[str, Mapping[str, str | None]]) -> set[str]:
+    return {topic for topic, values in settings.items() if COMPACT in parse_policies(values.get(POLICY))}
