@@ -8,13 +8,14 @@ from __future__ import annotations
 import argparse
 import re
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import Offsets, offsets_at, offsets_since, within_log
+from client.offsets import UNKNOWN, Offsets, leaders, offsets_at, offsets_since, within_log
+from common.listing import some_of
 from common.quantities import LONG_MAX, parse_duration, parse_timestamp
 from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
@@ -89,16 +90,50 @@ def resolve_offsets(
     records before that offset, and cannot point into a transaction that is still open.
     """
     isolation = int(reads_committed)
+    if where.kind is OffsetSpecKind.TIME:
+        return offsets_since(client, partitions, where.value, isolation=isolation)[0]
+    found = _locate(client, partitions, where, isolation)
+    return found if where in (START, END) else within_log(client, found)
+
+
+def _locate(client: Client, partitions: Collection[TopicPartition], where: OffsetSpec, isolation: int = 0) -> Offsets:
+    """Converts a position to offsets that may be outside the logs. A time after the last record gives LONG_MAX."""
     match where.kind:
         case OffsetSpecKind.TIME:
-            return offsets_since(client, partitions, where.value, isolation=isolation)[0]
+            found = offsets_at(client, partitions, where.value, isolation=isolation)
+            return {partition: LONG_MAX if offset == UNKNOWN else offset for partition, offset in found.items()}
         case OffsetSpecKind.OFFSET:
-            return within_log(client, dict.fromkeys(partitions, where.value))
+            return dict.fromkeys(partitions, where.value)
         case OffsetSpecKind.AFTER_START:
             found, by = offsets_at(client, partitions, EARLIEST), where.value
         case OffsetSpecKind.BEFORE_END:
             found, by = offsets_at(client, partitions, LATEST, isolation=isolation), -where.value
-    return within_log(client, {partition: offset + by for partition, offset in found.items()}) if by else found
+    return {partition: offset + by for partition, offset in found.items()}
+
+
+class Seek(NamedTuple):
+    offsets: Offsets
+    """The requested offsets, which may be outside the logs."""
+    warnings: Sequence[str] = ()
+
+
+def plan_seek(
+    client: Client, group: str, now: Offsets, chosen: Collection[TopicPartition], where: OffsetSpec | int
+) -> Seek:
+    """Returns the offsets to which a group is to move from those that it has `now`. An int shifts those offsets.
+
+    If no partitions are `chosen`, all partitions of the group's topics move, also those without an offset.
+    """
+    partitions = chosen or leaders(client, {each.topic for each in now})
+    if isinstance(where, OffsetSpec):
+        return Seek(_locate(client, partitions, where))
+    shifted = {each: now[each] + where for each in partitions if each in now}
+    if not (without := sorted(each for each in partitions if each not in now)):
+        return Seek(shifted)
+    problem = f"Group {group} has no offset in {some_of(without)} from which to count"
+    if chosen:
+        raise ClientError(problem)
+    return Seek(shifted, [f"{problem}, so nothing is set there."])
 
 
 def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:

@@ -7,12 +7,13 @@ streams groups, and `any_group.py` finds a group of unknown type. Counterpart: t
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
 from typing import Final, NamedTuple, TypeVar
 
 from client.client import Client, Node
-from client.errors import ClientError, RefusedError, check
+from client.errors import ClientError, RefusedError, UnreachableError, check
 from common.listing import some_of
 from protocol.errors import DecodeError, ErrorCode
 from protocol.exchange import api_key
@@ -377,12 +378,11 @@ def commit(
     `member` is (member id, generation). If it is omitted, the group must have no members. `epochs` has the leader epoch
     of the last consumed record in each partition. With these epochs, the next consumer can detect a log truncation.
 
-    Thousands of offsets need several commits. If one of those fails, the error says which offsets were set.
+    Thousands of offsets need several commits. If only some offsets are set, the error says which.
     """
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
     notes, known_epochs = metadata or {}, epochs or {}
-    done: set[TopicPartition] = set()
 
     def attempt(part: Sequence[TopicPartition]) -> None:
         topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
@@ -409,15 +409,24 @@ def commit(
         for key, code in codes.items():
             check(code, operation="read", topic=key.topic, group=group)
 
-    parts = list(_split_commit(group, offsets, notes))
-    try:
-        for part in parts:
+    with report_partial_success(group, offsets) as done:
+        for part in _split_commit(group, offsets, notes):
             client.retry(partial(attempt, part))
+
+
+@contextmanager
+def report_partial_success(group: str, partitions: Collection[TopicPartition]) -> Iterator[set[TopicPartition]]:
+    """Yields a set for the partitions whose offsets have been set, and names those in a ClientError."""
+    done: set[TopicPartition] = set()
+    try:
+        yield done
     except ClientError as error:
-        if done and len(parts) > 1:  # The error keeps its class and code, by which callers choose what to do.
+        if done:  # The error keeps its class and code, by which callers choose what to do.
+            # A request without a response may have taken effect.
+            bound = "At least" if isinstance(error, UnreachableError) else "Only"
             error.args = (
-                f"Only {len(done):,} of the {len(offsets):,} offsets of group {group} were set "
-                f"({_describe_ranges(sorted(offsets), done)}): {error}",
+                f"{bound} {len(done):,} of the {len(partitions):,} offsets of group {group} were set "
+                f"({_describe_ranges(sorted(map(TopicPartition._make, partitions)), done)}): {error}",
             )
         raise
 

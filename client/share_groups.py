@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from client.advice import command
 from client.client import Client, Node
 from client.errors import RefusedError, UnsupportedApiError, check
-from client.groups import SHARE, Group, Member, Position
+from client.groups import SHARE, Group, Member, Position, report_partial_success
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse
@@ -128,12 +128,18 @@ def alter_start_offsets(client: Client, group: str, offsets: Mapping[TopicPartit
         address = client.coordinator(group, is_new=True).address
         response = client.ask_at(address, request, AlterShareGroupOffsetsResponse)
         check(response.error_code, response.error_message, "read", group=group)
+        done.update(
+            TopicPartition(topic.topic_name, each.partition_index)
+            for topic in response.responses
+            for each in topic.partitions
+            if not each.error_code
+        )
         for topic in response.responses:
             for each in topic.partitions:
                 check(each.error_code, each.error_message, "read", topic=topic.topic_name, group=group)
 
     if offsets:
-        with where_served():
+        with where_served(), report_partial_success(group, offsets) as done:
             client.retry(attempt)
 
 

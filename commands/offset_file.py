@@ -41,9 +41,16 @@ def read_offsets(file: str) -> list[Entry]:
         raise ClientError(f"{file} holds no offsets: {error}") from None
 
 
-def offsets_for(entries: list[Entry], group: str) -> Offsets:
-    """Returns the offsets that the entries give for a group."""
-    return {each.partition: each.offset for each in entries if each.group in (None, group)}
+def offsets_by_group(entries: Iterable[Entry], groups: Iterable[str]) -> dict[str, Offsets]:
+    """Returns the offsets that the entries give for each of the groups. A later entry overrides an earlier one."""
+    found: dict[str, Offsets] = {group: {} for group in groups}
+    for entry in entries:
+        if entry.group is None:
+            for offsets in found.values():
+                offsets[entry.partition] = entry.offset
+        elif entry.group in found:
+            found[entry.group][entry.partition] = entry.offset
+    return found
 
 
 def _from_csv(file: str, text: str) -> Iterator[Entry]:
@@ -104,7 +111,7 @@ def _objects(file: str, text: str) -> Iterator[Any]:
     while found := _NEXT.match(text, at):
         try:
             value, at = decoder.raw_decode(text, found.end())
-        except ValueError:
+        except (ValueError, RecursionError):
             line = text.count("\n", 0, found.end()) + 1
             raise ClientError(f"{file}: line {line} has no JSON with topic, partition and offset") from None
         yield from value if isinstance(value, list) else [value]

@@ -5,36 +5,39 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
+from admin.effects.offsets import Deletion, Move, describe_deletions, describe_moves, predict_deletions, predict_moves
 from admin.offsets import (
     HELP,
     move_offsets,
     offsets_of_group,
     parse_offset_spec,
     parse_time_spec,
+    plan_seek,
     require_empty_group,
-    resolve_offsets,
 )
 from client.client import Client
 from client.coordinators import list_completely
 from client.errors import ClientError, check
-from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
+from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, Position, delete_group, list_all_groups
 from client.name_matching import UnknownNameError, did_you_mean, is_pattern, match_names
-from client.offsets import Offsets, leaders, within_log
+from client.offsets import Offsets
 from client.partial_reader import PartialReader
 from client.time_lag import describe_time_lag
 from commands.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.client.attempts import Attempts
 from commands.client.group_progress import PROGRESS_COLUMNS, progress_fields
 from commands.client.partitions import partitions_in
-from commands.offset_file import offsets_for, read_offsets
+from commands.offset_file import offsets_by_group, read_offsets
 from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, OutputMode, Row, show, show_details, warn
+from commands.terminal.rows import NOTHING, Column, OutputMode, Row, note, show, show_details, warn
 from common.exits import FAILED, OK
 from common.listing import some_of
 from common.quantities import pluralize
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
 
 _NAMES = "a name, or a pattern such as 'order*'"
 _STATES = (
@@ -42,6 +45,7 @@ _STATES = (
     *("Assigning", "Reconciling", "NotReady", "Dead"),
 )
 _OF_TOPICS = "only in this topic, or in some of its partitions as TOPIC:0,1 (repeatable)"
+_ONLY_EFFECT = "only show the change, and how many records would be skipped or read again"
 
 
 def add(parser: argparse.ArgumentParser) -> None:
@@ -84,6 +88,7 @@ def add(parser: argparse.ArgumentParser) -> None:
 
     delete = add_action(actions, "delete", _run_delete, "delete groups with their offsets", asks=True)
     delete.add_argument("names", metavar="GROUP", nargs="+", help=_NAMES)
+    delete.add_argument("--dry-run", action="store_true", help=_ONLY_EFFECT)
 
     forget = add_action(
         actions, "delete-offsets", _run_delete_offsets, "delete the offsets of a group in topics", asks=True
@@ -92,6 +97,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     forget.add_argument(
         "-t", "--topic", dest="topics", metavar="TOPIC", action="append", required=True, help=_OF_TOPICS
     )
+    forget.add_argument("--dry-run", action="store_true", help=_ONLY_EFFECT)
 
     export = add_action(actions, "export", _run_export, "print the offsets of groups, for `import`")
     export.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES} (default: all)")
@@ -114,14 +120,18 @@ def add(parser: argparse.ArgumentParser) -> None:
 
 def _add_change_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--share", action="store_true", help="a group that does not exist yet becomes a share group")
-    parser.add_argument("--dry-run", action="store_true", help="only show the new offsets")
+    parser.add_argument("--dry-run", action="store_true", help=_ONLY_EFFECT)
+
+
+def _format_listed_lag(row: Row) -> str:
+    return NOTHING if row["lag"] is None else f"{'at least ' * (not row['lag_is_whole'])}{row['lag']}"
 
 
 _LIST_COLUMNS = (
     Column("group"),
     Column("state", drop_order=8),
     Column("type", drop_order=1),
-    Column("lag", is_number=True),
+    Column("lag", is_number=True, of_row=_format_listed_lag),
     *PROGRESS_COLUMNS,
 )
 
@@ -132,11 +142,12 @@ def _run_list(options: argparse.Namespace) -> int:
         reader = PartialReader(client)
         groups = _find_groups(client, options.names, reader, with_others=options.all)
         time_lags = reader.time_lags()
-        # A broker that has just timed out would delay the table again.
-        lags = _format_lags(client) if groups and form is OutputMode.TABLE and not reader.failed_brokers else {}
+        # A broker that has just timed out would delay the list again.
+        lags = _read_lags(client) if groups and not reader.failed_brokers else {}
     rows = (
-        {"group": name, "state": group.state, "type": group.type, **progress_fields(time_lags.get(name))}
-        | ({"lag": lags[name]} if name in lags else {})
+        {"group": name, "state": group.state, "type": group.type}
+        | lags.get(name, {"lag": None, "lag_is_whole": False})
+        | dict(progress_fields(time_lags.get(name)))
         for name, group in groups.items()
         if (not wanted or group.state.lower() in wanted) and (not options.type or group.type in options.type)
     )
@@ -144,15 +155,15 @@ def _run_list(options: argparse.Namespace) -> int:
     return OK if reader.is_complete else FAILED
 
 
-def _format_lags(client: Client) -> dict[str, str]:
-    """Returns the lag of each group for which it is known, with a few requests to each broker."""
+def _read_lags(client: Client) -> dict[str, dict[str, object]]:
+    """Returns the lag fields of each group for which it is known, with a few requests to each broker."""
     from admin.diagnosis.rates import rates
     from admin.diagnosis.sampler import ClusterSampler
 
     sampler = ClusterSampler(client, time.monotonic, groups_at_once=sys.maxsize)
     groups = rates(None, sampler.sample(), sampler.snapshot.topics).groups
     return {
-        each.group: f"{'at least ' * (not each.lag_is_whole)}{each.lag}"
+        each.group: {"lag": each.lag, "lag_is_whole": each.lag_is_whole}
         for each in groups
         if each.lag or each.lag_is_whole
     }
@@ -280,51 +291,69 @@ def _member_row(member: Member) -> Row:
 
 def _run_seek(options: argparse.Namespace) -> int:
     with client_of(options) as client:
-        new_types = {options.name: SHARE if options.share else CLASSIC}
-        return _change_offsets(client, new_types, lambda _, now: _plan_seek(client, now, options), options)
+        types = _check_groups(client, {options.name: SHARE if options.share else CLASSIC}, options)
+        return _change_offsets(client, types, {options.name: _plan_seek(client, types[options.name], options)}, options)
 
 
-def _plan_seek(client: Client, positions: Offsets, options: argparse.Namespace) -> Offsets:
-    chosen = partitions_in(client, options.topics)
+def _plan_seek(client: Client, group_type: str, options: argparse.Namespace) -> Offsets:
+    group, chosen = options.name, set(partitions_in(client, options.topics))
     if options.from_file is not None:
-        plan = offsets_for(read_offsets(options.from_file), options.name)
-        return within_log(client, {each: plan[each] for each in plan if not options.topics or each in chosen})
-    if not positions and not chosen:
-        raise ClientError(f"Group {options.name} has no offsets: name topics with --topic")
-    partitions = chosen or sorted(positions)
-    uncommitted = (
-        [] if chosen else sorted(leaders(client, {each.topic for each in positions}).keys() - positions.keys())
-    )
-    if options.to is not None:
-        return resolve_offsets(client, [*partitions, *uncommitted], options.to)
-    if uncommitted:
-        warn(f"{some_of(uncommitted)} will be skipped, because the group has no offset there from which to count")
-    without = [str(each) for each in partitions if each not in positions]
-    if without:
-        raise ClientError(f"Group {options.name} has no offset in {', '.join(without)} from which to count")
-    return within_log(client, {each: positions[each] + options.by for each in partitions})
+        plan = offsets_by_group(read_offsets(options.from_file), [group])[group]
+        return {each: plan[each] for each in plan if not chosen or each in chosen}
+    now = offsets_of_group(client, group, group_type)
+    if not now and not chosen:
+        raise ClientError(f"Group {group} has no offsets: name topics with --topic")
+    seek = plan_seek(client, group, now, chosen, options.by if options.to is None else options.to)
+    warn(*seek.warnings)
+    return seek.offsets
+
+
+_EFFECT_COLUMNS = (
+    Column("may_skip", is_number=True, drop_order=2),
+    Column("may_reread", is_number=True, drop_order=1),
+    Column("result"),
+)
+_DRY_RESULT = "would be deleted"
 
 
 def _run_delete(options: argparse.Namespace) -> int:
+    from client.any_group import positions_of
+
     attempts = Attempts()
     with client_of(options) as client:
-        names = list(_find_groups(client, options.names))
-        confirm(f"Delete {describe_names(names, 'group')} with all offsets?", options.yes)
+        types = {name: group.type for name, group in _find_groups(client, options.names).items()}
+        positions = client.map_by_key(lambda name: positions_of(client, name, types[name]), types)
+        deletions = _ask_to_delete(
+            client, types, positions, f"Delete {describe_names(list(types), 'group')} with all offsets?", options
+        )
 
         def delete(name: str) -> list[Row]:
-            delete_group(client, name)
-            return [{"group": name, "result": "deleted"}]
+            if not options.dry_run:
+                delete_group(client, name)
+            lost = deletions[name]
+            return [
+                {
+                    "group": name,
+                    "may_skip": _sum_if_known([each.may_skip for each in lost]),
+                    "may_reread": _sum_if_known([each.may_reread for each in lost]),
+                    "result": _DRY_RESULT if options.dry_run else "deleted",
+                }
+            ]
 
-        rows = attempts.run_each(client, delete, names)
-    show(rows, (Column("group"), Column("result")), output_format(options))
+        rows = attempts.run_each(client, delete, types)
+    show(rows, (Column("group"), *_EFFECT_COLUMNS), output_format(options))
     return attempts.code
+
+
+def _sum_if_known(counts: Sequence[int | None]) -> int | None:
+    return None if None in counts else sum(each or 0 for each in counts)
 
 
 _DELETED_COLUMNS = (
     Column("topic"),
     Column("partition", is_number=True),
     Column("offset", is_number=True),
-    Column("result"),
+    *_EFFECT_COLUMNS,
 )
 
 
@@ -336,19 +365,45 @@ def _run_delete_offsets(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         (group,) = _find_groups(client, [options.name]).values()
         positions = positions_of(client, group.id, group.type)
-        partitions = [each for each in partitions_in(client, options.topics) if each in positions]
-        if not partitions:
+        chosen = {each: positions[each] for each in partitions_in(client, options.topics) if each in positions}
+        if not chosen:
             raise ClientError(f"Group {group.id} has no offsets there")
-        topics = {each.topic for each in partitions}
-        if group.type == SHARE and len(partitions) < sum(each.topic in topics for each in positions):
+        topics = {each.topic for each in chosen}
+        if group.type == SHARE and len(chosen) < sum(each.topic in topics for each in positions):
             raise ClientError(f"Group {group.id} is a share group, which forgets only whole topics: name no partitions")
-        confirm(f"Delete the offsets of group {group.id} in {', '.join(map(str, partitions))}?", options.yes)
-        for partition, code in delete_positions(client, group.id, group.type, partitions).items():
+        question = f"Delete the offsets of group {group.id} in {some_of(chosen)}?"
+        (deletions,) = _ask_to_delete(client, {group.id: group.type}, {group.id: chosen}, question, options).values()
+        codes = {} if options.dry_run else delete_positions(client, group.id, group.type, list(chosen))
+        for partition, offset, may_skip, may_reread in deletions:
             with attempts.attempt(str(partition)):
-                check(code, operation="read", topic=partition.topic)
-                rows.append({**partition._asdict(), "offset": positions[partition].offset, "result": "deleted"})
+                if not options.dry_run:
+                    check(
+                        codes.get(partition, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+                        operation="read",
+                        topic=partition.topic,
+                    )
+                result = _DRY_RESULT if options.dry_run else "deleted"
+                rows.append(
+                    partition._asdict()
+                    | {"offset": offset, "may_skip": may_skip, "may_reread": may_reread, "result": result}
+                )
     show(rows, _DELETED_COLUMNS, output_format(options))
     return attempts.code
+
+
+def _ask_to_delete(
+    client: Client,
+    types: Mapping[str, str],
+    positions: Mapping[str, Mapping[TopicPartition, Position]],
+    question: str,
+    options: argparse.Namespace,
+) -> dict[str, list[Deletion]]:
+    """Says what the groups lose with these positions, and asks for confirmation, except in a dry run."""
+    deletions = predict_deletions(client, positions)
+    for sentence in describe_deletions(deletions, types):
+        note(sentence, output_format(options))
+    confirm(question, options.yes or options.dry_run)
+    return deletions
 
 
 _EXPORT_COLUMNS = (Column("group"), Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset")))
@@ -385,13 +440,11 @@ def _run_import(options: argparse.Namespace) -> int:
     if options.other is not None and len(groups) != 1:
         raise ClientError(f"{options.file} has offsets of {len(groups)} groups: name the ones for {options.other}")
 
-    def plan(group: str, _: Offsets) -> Offsets:
-        return within_log(client, offsets_for(entries, groups[0] if options.other is not None else group))
-
     shared = {each.group for each in entries if each.type == SHARE}
     new_types = {options.other or each: SHARE if options.share or each in shared else CLASSIC for each in groups}
+    requested = {options.other or group: offsets for group, offsets in offsets_by_group(entries, groups).items()}
     with client_of(options) as client:
-        return _change_offsets(client, new_types, plan, options)
+        return _change_offsets(client, _check_groups(client, new_types, options), requested, options)
 
 
 _CHANGE_COLUMNS = (
@@ -401,40 +454,49 @@ _CHANGE_COLUMNS = (
     Column("offset", "offset now", is_number=True),
     Column("new_offset", is_number=True),
     Column("change", is_number=True, drop_order=1),
+    Column("skips", is_number=True, drop_order=3),
+    Column("rereads", is_number=True, drop_order=2),
 )
 
 
-def _change_offsets(
-    client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
-) -> int:
-    """Shows the new offsets of some groups, asks for confirmation, and sets the offsets. With --dry-run, only shows the
-    offsets.
+def _check_groups(client: Client, new_types: Mapping[str, str], options: argparse.Namespace) -> dict[str, str]:
+    """Checks that the groups in `new_types` can be moved, and returns their types.
 
-    The keys of `new_types` are the groups to change. A group that does not exist yet is created with its type from
-    `new_types`. `plan` takes a group's id and current offsets, and returns the new offsets.
+    A group that does not exist yet will be created with its type from `new_types`.
     """
     existing = client.map_by_key(lambda group: require_empty_group(client, group), new_types)
-    types = {group: existing[group] or new_type for group, new_type in new_types.items()}
-    for group, group_type in types.items():
-        if options.share and group_type != SHARE:
+    for group, group_type in existing.items():
+        if options.share and group_type not in (SHARE, None):
             raise ClientError(f"Group {group} is a {group_type} group, and cannot become a share group")
-    now = client.map_by_key(lambda group: offsets_of_group(client, group, types[group]), types)
-    plans = client.map_by_key(lambda group: plan(group, now[group]), types)
-    show(
-        (row for group in types for row in _change_rows(group, now[group], plans[group])),
-        _CHANGE_COLUMNS,
-        output_format(options),
-    )
-    if not any(plans.values()):
-        raise ClientError("There are no offsets to set")
-    if options.action == "seek":  # `import` usually fills a new cluster.
-        for group in (group for group, group_type in existing.items() if group_type is None):
+        if group_type is None and options.action == "seek":  # `import` usually fills a new cluster.
             warn(f"there is no group {group}, so this creates it{_similar_group(client, group)}")
+    return {group: existing[group] or new_type for group, new_type in new_types.items()}
+
+
+def _change_offsets(
+    client: Client, types: Mapping[str, str], requested: Mapping[str, Offsets], options: argparse.Namespace
+) -> int:
+    """Shows the new offsets of some groups and their effect, asks for confirmation, and sets the offsets."""
+    form, moves = output_format(options), predict_moves(client, types, requested)
+    show((_move_row(group, each) for group in types for each in moves[group]), _CHANGE_COLUMNS, form)
+    if not any(moves.values()):
+        raise ClientError("There are no offsets to set")
+    for sentence in describe_moves(moves, types):
+        note(sentence, form)
     if options.dry_run:
         return OK
     confirm(f"Set these offsets of {describe_names(list(types), 'group')}?", options.yes)
-    client.map_by_key(lambda group: move_offsets(client, group, types[group], plans[group]), plans)
-    return OK
+
+    def move(group: str) -> None:
+        move_offsets(client, group, types[group], {each.partition: each.new_offset for each in moves[group]})
+
+    attempts, outcomes = Attempts(), client.map_outcomes(move, types)
+    for group, error in outcomes.items():
+        if error is not None:
+            attempts.fail(group, error)
+    if attempts.code != OK and (moved := [group for group, error in outcomes.items() if error is None]):
+        note(f"All offsets of {describe_names(moved, 'group')} were set.", form)
+    return attempts.code
 
 
 def _similar_group(client: Client, group: str) -> str:
@@ -444,11 +506,17 @@ def _similar_group(client: Client, group: str) -> str:
         return ""  # The offsets can be set without this hint.
 
 
-def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
-    for partition, new in sorted(offsets.items()):
-        old = now.get(partition)
-        change = None if old is None else new - old
-        yield {"group": group, **partition._asdict(), "offset": old, "new_offset": new, "change": change}
+def _move_row(group: str, move: Move) -> Row:
+    return {
+        "group": group,
+        **move.partition._asdict(),
+        "offset": move.offset,
+        "new_offset": move.new_offset,
+        "change": None if move.offset is None else move.new_offset - move.offset,
+        "skips": move.skips,
+        "rereads": move.rereads if move.is_known else None,
+        "is_exact": move.is_known and move.is_exact,
+    }
 
 
 def _find_groups(

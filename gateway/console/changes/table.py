@@ -23,12 +23,21 @@ CHANGES: Final = (
     FormAction("/topics/{topic}/extend", "topics/extend.html", topics.before_extension, topics.extend, "saved"),
     FormAction("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),
     FormAction("/topics/{topic}/produce", "topics/produce.html", records.draft, records.write, "written"),
-    FormAction("/group/offsets", "groups/offsets.html", groups.offsets_form, groups.set_offsets, "saved"),
     FormAction(
-        "/group/delete-offsets", "groups/delete_offsets.html", groups.topic_offsets, groups.delete_offsets, "deleted"
+        "/group/offsets", "groups/offsets.html", groups.offsets_form, groups.set_offsets, "saved", groups.preview_move
+    ),
+    FormAction(
+        "/group/delete-offsets",
+        "groups/delete_offsets.html",
+        groups.topic_offsets,
+        groups.delete_offsets,
+        "deleted",
+        groups.preview_offsets_deletion,
     ),
     FormAction("/group/replay", "groups/replay.html", groups.replay_form, groups.replay, "replayed"),
-    FormAction("/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted"),
+    FormAction(
+        "/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted", groups.preview_deletion
+    ),
     FormAction("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved", schemas.check),
     FormAction("/schemas/level", "schemas/level.html", schemas.level, schemas.set_level, "saved"),
     FormAction("/schema/delete", "schemas/delete.html", schemas.deletion_form, schemas.delete, "deleted"),

@@ -60,6 +60,8 @@ function setZone(zone) {
   }
 }
 
+document.addEventListener("submit", ({ target }) => $$("[data-zone]", target).forEach(setZone));
+
 // Rewrites a typed time for the zone that is shown, as after a switch or in a colleague's URL. The moment stays.
 function showTypedTime(zone) {
   const field = typedField(zone);

@@ -118,7 +118,8 @@ def test_offsets_change_only_without_members(shop: Shop, capsys: pytest.CaptureF
     assert main(words) == 0
     (group,) = answers(capsys, shop, "group", "describe", GROUP)
     assert (group["state"], group["lag"]) == ("Empty", RECORDS)
-    assert answers(capsys, shop, "group", "delete", GROUP, "--yes") == [{"group": GROUP, "result": "deleted"}]
+    (deleted,) = answers(capsys, shop, "group", "delete", GROUP, "--yes")
+    assert (deleted["group"], deleted["result"]) == (GROUP, "deleted")
     assert answers(capsys, shop, "group", "list") == []
 
 

@@ -118,7 +118,7 @@ def test_seek_includes_the_partitions_without_an_offset(node: BarnabasNode) -> N
     run = Commands(node.bootstrap)
     run.text("topic create halves -p 2")
     run.text("group seek half -t halves:0 --to start -y")
-    assert "halves-1 will be skipped" in run.run("group seek half --by 1 -y").errors
+    assert "no offset in halves-1 from which to count" in run.run("group seek half --by 1 -y").errors
     assert [each["partition"] for each in run.rows("group seek half --to start -y")] == [0, 1]
 
 

@@ -312,13 +312,37 @@ def test_offsets_are_deleted_for_one_topic_that_no_member_reads(page, fill, clie
     page.goto("/group?id=billing")
     page.get_by_role("link", name="Delete offsets").click()
     page.get_by_label("kept").check()
-    page.get_by_role("button", name="Delete the offsets").click()
+    page.get_by_role("button", name="Preview").click()
     expect(page.get_by_role("alert")).to_contain_text("The group still reads kept")
     page.get_by_label("retired").check()
+    page.get_by_role("button", name="Preview").click()
+    expect(page.locator("#preview")).to_contain_text("latest, the default, skips 1 unread record")
     page.get_by_role("button", name="Delete the offsets").click()
     page.wait_for_url("**/group?id=billing")
     consumer.close()
     assert list(committed(client, "billing")) == [TopicPartition("kept", 0)]
+
+
+def test_a_move_says_what_it_skips_and_its_preview_goes_with_an_edit(page, fill, client):
+    fill("invoices", [{"value": "x", "partition": each // 1080} for each in range(1085)], 2)
+    first, second = (TopicPartition("invoices", each) for each in range(2))
+    commit(client, "accounts", {first: 4})
+    visit(page, "/group/offsets?id=accounts")
+    page.get_by_label("Place").select_option("time")
+    page.get_by_label("Time, offset or number").fill("2999-01-01 09:30")
+    page.get_by_role("button", name="Preview").click()
+    preview = page.locator("#preview")
+    expect(preview).to_contain_text("accounts will skip 1,076 unread records of invoices.")
+    expect(preview).to_contain_text("The target is after the last record of invoices-0, invoices-1")
+    expect(preview).to_be_focused()
+    expect(page.locator("[name=zone]")).to_have_value("+01:00")
+    assert faults(page) == []
+    page.get_by_label("Time, offset or number").fill("2999-01-02 09:30")
+    expect(preview).to_have_count(0)
+    page.get_by_label("Time, offset or number").press("Enter")
+    page.get_by_role("button", name="Set these offsets").dblclick()
+    page.wait_for_url("**/group?id=accounts")
+    assert {key: each.offset for key, each in committed(client, "accounts").items()} == {first: 1080, second: 5}
 
 
 def test_unknown_lag_is_not_zero_and_the_explanation_is_whole(page, fill, client):

@@ -112,14 +112,14 @@ def test_a_groups_tables_fit_a_terminal_and_the_list_has_the_lag(own_node):
     def show(line):
         with on_terminal(["env", "COLUMNS=80", "TERM=xterm", *BARNABAS, *line.split(), "-b", node.bootstrap]) as shown:
             text = re.sub(r"\x1b\[[?\d;]*[a-zA-Z]", "", shown.read_until(None).replace("\x1b[H", "\n"))
-        assert max(map(len, text.splitlines())) <= 80, text
+        assert max(len(each) for each in text.splitlines() if not each.startswith(f"{group} will ")) <= 80, text
         return text
 
     assert re.search(rf"^{group} +Empty .*\b7\b", show(f"group list {group}"), re.M)
     assert re.search(rf"^{topic} +0 +0 .*\b7\b", show(f"group describe {group}"), re.M)
     assert {group, topic} <= {*show(f"group seek {group} --to end --dry-run").split()}
     assert {group, topic} <= {*show("top -n 1").split()}
-    assert "lag" not in run.rows(f"group list {group}")[0]
+    assert run.rows(f"group list {group}")[0]["lag"] == 7
 
 
 @pytest.mark.extended

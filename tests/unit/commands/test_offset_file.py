@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from client.errors import ClientError
-from commands.offset_file import offsets_for, read_offsets
+from commands.offset_file import offsets_by_group, read_offsets
 from protocol.ids import TopicPartition
 
 A, B = TopicPartition("a", 0), TopicPartition("b", 1)
@@ -35,12 +35,13 @@ def test_offsets_are_read_in_the_forms_that_tools_write(
 ) -> None:
     file = tmp_path / "offsets"
     file.write_bytes(data)
-    assert offsets_for(read_offsets(str(file)), "readers") == of_readers
+    assert offsets_by_group(read_offsets(str(file)), ["readers"]) == {"readers": of_readers}
 
 
 @pytest.mark.parametrize(
     ("data", "why"),
     [
+        pytest.param(b"[" * 100_000, "line 1 has no JSON", id="deeply nested"),
         (b"a,0", "a,0 is not TOPIC,PARTITION,OFFSET"),
         (b"a,0,-1", "is not TOPIC,PARTITION,OFFSET$"),
         (b"a,0,5\n,0,5", ",0,5 is not TOPIC,PARTITION,OFFSET$"),

@@ -60,6 +60,7 @@ VALUES = {
     "waited": "at least 12m 30s",
     "moved": "at least 12m 30s ago",
     "result": "exists already",
+    **dict.fromkeys(("skips", "rereads", "may_skip", "may_reread"), OFFSET),
     "permission": "allow",
     "operation": "describe",
     "kind": "topic",
