@@ -84,6 +84,8 @@ class RefusedError(ClientError):
             int(ErrorCode.GROUP_AUTHORIZATION_FAILED): ("group", group),
             int(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED): ("transactional-id", transactional_id),
         }.get(code, ("cluster", None))
+        if code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED and topic and operation in ("create", "alter-configs"):
+            operation = "alter"  # Of a topic's settings, only its protection needs a permission on the cluster.
         is_known = operation and (name or code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         self.missing_permission = f"{operation} {kind} {name or ''}".rstrip() if is_known else None
         """For an authorization failure, the permission that is missing, such as `write topic orders`.

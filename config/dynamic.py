@@ -42,6 +42,7 @@ from config.definition import (
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from config.migration import SOURCE_KEY
 from config.node_config import NodeConfig
+from config.protection import PROTECTED
 from config.stored_settings import KEEPING_VALUES, StoredKey, select_usable
 from config.tiered_storage import find_plugin_key
 
@@ -93,6 +94,10 @@ TOPIC_SYNONYMS: dict[str, tuple[Synonym, ...]] = {
     "segment.ms": _log("roll.ms", "roll.hours"),
     "unclean.leader.election.enable": (Synonym("unclean.leader.election.enable"),),
 }
+
+READ_ONLY_TOPIC_KEYS = frozenset({SOURCE_KEY, PROTECTED})
+"""The topic settings that are described as read-only, so that tools which copy settings, such as MirrorMaker, skip
+them."""
 
 # Group keys without a broker default. For all others, the broker key is `group.` plus the key.
 _GROUP_KEYS_ALONE = {
@@ -323,8 +328,8 @@ class ConfigLayers:
             if key.name in overrides:
                 value = format_value(self._topic_value(key, overrides[key.name]))
                 set_there = EntrySynonym(key.name, value, ConfigSource.DYNAMIC_TOPIC)
-                # Tools that copy a topic's settings, such as MirrorMaker, skip the read-only ones.
-                entry = ConfigEntry(key, value, set_there.source, key.name == SOURCE_KEY, [set_there, *entry.synonyms])
+                is_read_only = key.name in READ_ONLY_TOPIC_KEYS
+                entry = ConfigEntry(key, value, set_there.source, is_read_only, [set_there, *entry.synonyms])
             entries.append(entry)
         return entries
 

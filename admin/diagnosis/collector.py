@@ -55,6 +55,7 @@ from admin.diagnosis.snapshot import (
 )
 from admin.diagnosis.topic_durability import collect_topic_durability
 from admin.diagnosis.unstable_groups import collect_unstable_groups
+from admin.protection import list_protected
 from client.addresses import Address
 from client.batching import Call
 from client.broker_hosts import read_inter_broker_host
@@ -350,6 +351,8 @@ class SnapshotCollector:
         resources = [Resource(TOPIC, name) for name in large]
         for resource, entries in describe_configs(client, resources, skips_deleted=True, skips_denied=True).items():
             large[resource.name].retention_ms = find_local_retention({each.name: each.value for each in entries})
+        if large or any(each.safeguards for each in snapshot.brokers):
+            snapshot.protected_topics = sorted(list_protected(client))
 
     def _ask_min_isr(self, client: Client) -> None:
         wanted = {

@@ -20,6 +20,8 @@ class Command(NamedTuple):
     """Whether the command fails unless more than half of the controllers are up."""
     line_for_folder: str = ""
     """What replaces `line` on a node that was set up with `--dir`, if anything does."""
+    deletes_from: str = ""
+    """The topic whose records the command can delete, so that it fails while that topic is protected."""
 
     def for_folder(self) -> Command:
         return self._replace(line=self.line_for_folder or self.line)

@@ -396,6 +396,8 @@ class Snapshot(Struct):
     """Whether the bootstrap addresses come from `barnabas init` or `barnabas join`."""
     brokers: list[Broker] = []
     topics: list[Topic] = []
+    protected_topics: list[str] = []
+    """Collected only if a remedy could delete records: for a large topic, or an active safeguard."""
     finalized: dict[str, int] = {}
     quorum: Quorum | None = None
     controllers: list[int] = []

@@ -20,6 +20,7 @@ from client.errors import ClientError
 from client.name_matching import match_names
 from common.times import time_text
 from config.migration import SOURCE_KEY
+from config.protection import PROTECTED
 from protocol.ids import ZERO_UUID, Uuid, uuid_to_string
 from protocol.internal_topics import INTERNAL_TOPICS
 
@@ -233,6 +234,9 @@ def _check_empty(name: str, source: TopicFacts, existing: TopicFacts, settings: 
             f"it has {existing.partitions} partitions here and {source.partitions} at the source, so keys would "
             f"change their partitions. To copy it, {remedy}"
         )
+    if existing.config is not None and PROTECTED in existing.config.own:
+        unprotect = command("topic", "unprotect", names=[name])
+        return f"it is protected here, and a copy cannot be. Protect it after the finish, and now run:\n  {unprotect}"
     # A copy sets all of these, even to their defaults. That is the only trace of a finish by 0.9.0.
     if settings is not None and existing.config is not None and settings.values.keys() <= existing.config.own.keys():
         return (

@@ -21,6 +21,7 @@ from broker.security.required_acls import REFUSALS, owner_of_config
 from config.dead_letters import TOPIC_NAME
 from config.definition import parse_type
 from config.keys import GROUP_KEYS
+from config.protection import PROTECTED
 from protocol.acls import CLUSTER_NAME, Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID
@@ -70,9 +71,13 @@ def authorize(request: Message, requester: Requester, image: MetadataImage) -> P
 def _create_topics(request: CreateTopicsRequest, requester: Requester, _: MetadataImage) -> Permitted | None:
     named = Counter(topic.name for topic in request.topics)
     names = [name for name, count in named.items() if count == 1 and name != CLUSTER_METADATA_TOPIC]
-    refused: frozenset[str] = frozenset()
+    refused: dict[str, ApiError] = {}
     if not requester.authorize(Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
-        refused = requester.refused_topics(Operation.CREATE, names)
+        denial = ApiError(_REFUSED, "Authorization failed.")
+        refused = dict.fromkeys(requester.refused_topics(Operation.CREATE, names), denial)
+    for topic in request.topics:
+        if refusal := _refuse_protection(topic.configs, {}, requester):
+            refused.setdefault(topic.name, refusal)
     hidden = requester.refused_topics(Operation.DESCRIBE_CONFIGS, names, log=False)
     if not refused and not hidden:
         return None
@@ -85,10 +90,8 @@ def _create_topics(request: CreateTopicsRequest, requester: Requester, _: Metada
                     topic, topic_config_error_code=_REFUSED, num_partitions=-1, replication_factor=-1, configs=[]
                 )
         response.topics += [
-            CreateTopicsResponse.CreatableTopicResult(
-                name=name, error_code=_REFUSED, error_message="Authorization failed."
-            )
-            for name in refused
+            CreateTopicsResponse.CreatableTopicResult(name=name, error_code=error.code, error_message=error.message)
+            for name, error in refused.items()
         ]
         return response
 
@@ -189,11 +192,24 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
     resource, owner = owner_of_config(change.resource_type, change.resource_name)
     if not requester.authorize(Operation.ALTER_CONFIGS, resource, owner):
         return ApiError(REFUSALS[resource], REFUSALS[resource].message)
+    if change.resource_type == ConfigResourceType.TOPIC:
+        return _refuse_protection(change.configs, image.configs.of_topic(change.resource_name), requester)
     # Brokers write dead letters with their own permissions. Apache Kafka lacks this check.
     for topic in _find_new_dead_letter_topics(change, image):
         if not requester.authorize(Operation.WRITE, ResourceType.TOPIC, topic):
             return ApiError(_REFUSED, f"No right to write topic {topic[:MAX_NAME_LENGTH]}, which {TOPIC_NAME} names")
     return None
+
+
+def _refuse_protection(entries: Iterable[Any], stored: Mapping[str, str], requester: Requester) -> ApiError | None:
+    """Requires Alter on the cluster from a request that sets or removes a topic's protection.
+
+    An unchanged value is skipped, because tools resend unchanged settings.
+    """
+    is_changed = any(each.name == PROTECTED and each.value != stored.get(PROTECTED) for each in entries)
+    if not is_changed or requester.authorize(Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME):
+        return None
+    return ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, f"Changing {PROTECTED} needs Alter on the cluster.")
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:

@@ -14,7 +14,7 @@ from broker.metadata.image import ConfigResource, ConfigResourceType
 from common.digits import is_digits
 from config.broker_changes import DYNAMIC_ONLY_BROKER_KEYS, check_key
 from config.client_metrics import IntervalError, check_client_metrics
-from config.definition import ConfigError, ConfigKey, Type, UnknownKeyError, format_value
+from config.definition import ConfigError, ConfigKey, ConfigValue, Type, UnknownKeyError, format_value
 from config.durability_keys import MIN_REPLICAS
 from config.dynamic import TOPIC_SYNONYMS, ConfigLayers, ConfigSource
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
@@ -105,8 +105,13 @@ class NodeConfigRules:
     ) -> str:
         text = topic.get(key)
         if text is None:
-            text = format_value(self._layers_with(cluster, broker).topic_values({})[key])
+            text = format_value(self.topic_values({}, broker, cluster)[key])
         return text or ""
+
+    def topic_values(
+        self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
+    ) -> Mapping[str, ConfigValue]:
+        return self._layers_with(cluster, broker).topic_values(topic)
 
     def min_replicas(self, broker: Mapping[str, str], cluster: Mapping[str, str]) -> int:
         return self._layers_with(cluster, broker).effective.barnabas_topic_min_replicas

@@ -16,6 +16,7 @@ from enum import IntEnum
 from broker.controller.copies import check_condition, require_copy, without_migration
 from broker.controller.eligibility import Response, add_min_isr_changes
 from broker.controller.event_queue import Steps
+from broker.controller.protection import check_settings, list_kept_keys
 from broker.controller.view import (
     NO_ERROR,
     ControllerResult,
@@ -29,6 +30,7 @@ from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.metadata.image_records import VersionedRecord
 from config.apply_messages import HISTORY_KEY
 from config.migration import SOURCE_KEY
+from config.protection import PROTECTED
 from config.restore_keys import RESTORE_KEYS
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.gateway_status import NORMALIZED_KEYS_KEY
@@ -122,8 +124,7 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
         key: operate(view.rules, resource.type, key, operation, value, _find_list(view, resource, key, operation))
         for key, (operation, value) in operations.items()
     }
-    records = _change_records(resource, current, new_values)
-    _validate(view, resource, current, new_values)
+    records = _change_records(view, resource, current, new_values)
     _check_exists(view, resource)
     return records
 
@@ -147,18 +148,16 @@ def set_records(view: ControllerView, resource: ConfigResource, operations: Oper
         key: operate(view.rules, resource.type, key, operation, value, None)
         for key, (operation, value) in operations.items()
     }
-    _validate(view, resource, {}, new_values)
-    return _change_records(resource, {}, new_values)
+    return _change_records(view, resource, {}, new_values)
 
 
 def _replaced_records(
     view: ControllerView, resource: ConfigResource, config: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
-    kept = {*config, *RESTORE_KEYS, HISTORY_KEY, SOURCE_KEY, NORMALIZED_KEYS_KEY}
+    kept = {*config, *RESTORE_KEYS, HISTORY_KEY, SOURCE_KEY, NORMALIZED_KEYS_KEY, *list_kept_keys(current)}
     new_values = {**config, **{key: None for key in current if key not in kept}}
-    records = _change_records(resource, current, new_values)
-    _validate(view, resource, current, new_values)
+    records = _change_records(view, resource, current, new_values)
     _check_exists(view, resource)
     return records
 
@@ -216,12 +215,17 @@ def operate(
 
 
 def _change_records(
-    resource: ConfigResource, current: Mapping[str, str], new_values: Mapping[str, str | None]
+    view: ControllerView, resource: ConfigResource, current: Mapping[str, str], new_values: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
+    """Validates new values, and returns the records that store them. Every request's change passes through here."""
+    _validate(view, resource, current, new_values)
+    if resource.type == ConfigResourceType.TOPIC:
+        new_values = check_settings(view, resource.name, current, new_values)
     return [
         (ConfigRecord(resource_type=resource.type, resource_name=resource.name, name=key, value=value), 0)
         for key, value in new_values.items()
-        if resource.type == ConfigResourceType.BROKER or value != current.get(key)
+        # A node that has run an older release for a while has dropped the protection, and needs the record again.
+        if resource.type == ConfigResourceType.BROKER or value != current.get(key) or key == PROTECTED
     ]
 
 

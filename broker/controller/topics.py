@@ -24,6 +24,7 @@ from broker.controller.configs import ConfigOperation, set_records
 from broker.controller.copies import require_copy, without_migration
 from broker.controller.event_queue import Steps
 from broker.controller.placement import ReplicaPlacer, default_directory, replication_error
+from broker.controller.protection import check_deletion
 from broker.controller.view import (
     MAX_PARTITIONS_PER_REQUEST,
     ControllerResult,
@@ -36,6 +37,7 @@ from broker.metadata.image import ConfigResource, ConfigResourceType, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge
+from config.dynamic import READ_ONLY_TOPIC_KEYS
 from config.restore_keys import READ_ONLY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, Uuid
@@ -345,7 +347,7 @@ class _ResponseConfigs:
             CreateTopicsResponse.CreatableTopicConfigs(
                 name=entry.name,
                 value=None if entry.is_sensitive else entry.value,
-                read_only=False,
+                read_only=entry.name in READ_ONLY_TOPIC_KEYS,
                 config_source=entry.source,
                 is_sensitive=entry.is_sensitive,
             )
@@ -395,6 +397,7 @@ def delete_topics(
             _check_deletion(named, counts[named], topic, found)
             assert topic is not None
             result.name, result.topic_id = topic.name, topic.id
+            check_deletion(view.image, topic.name)
             if is_migration:
                 require_copy(view.image, topic.name)
             charge.take(len(topic.partitions))

@@ -21,6 +21,7 @@ from broker.metadata.image import ConfigResource, MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
+from config.definition import ConfigValue
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from raft.records import DataBatch
@@ -100,6 +101,12 @@ class ConfigRules(ListRules, Protocol):
         In order of precedence, the value comes from the topic, the broker's dynamic settings, the cluster's dynamic
         defaults, the properties file, or the built-in default.
         """
+        ...
+
+    def topic_values(
+        self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
+    ) -> Mapping[str, ConfigValue]:
+        """Returns the parsed effective value of every topic setting."""
         ...
 
     def min_replicas(self, broker: Mapping[str, str], cluster: Mapping[str, str]) -> int:

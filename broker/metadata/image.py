@@ -11,7 +11,7 @@ Counterpart: MetadataImage and its parts.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 import msgspec
@@ -19,6 +19,7 @@ import msgspec
 from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import BrokerRegistration, ControllerRegistration
 from protocol.features import (
+    DISABLED,
     ELIGIBLE_LEADER_REPLICAS_VERSION,
     MINIMUM_METADATA_VERSION,
     MetadataVersion,
@@ -104,6 +105,19 @@ class ClusterImage(msgspec.Struct, frozen=True):
     def is_active(self, broker_id: int) -> bool:
         broker = self.brokers.get(broker_id)
         return broker is not None and broker.is_active
+
+    def list_levels(self, feature: str, voter_ids: Iterable[int]) -> dict[int, int]:
+        """Returns each node's highest level of a feature, whether it is running or not.
+
+        A voter that has not registered has level 0.
+        """
+        features = {
+            **{each: {} for each in voter_ids},
+            **{each.id: each.supported_features for each in self.controllers.values()},
+            # An old metadata.version has no registrations of controllers, and a node's two roles share one release.
+            **{each.id: each.supported_features for each in self.brokers.values()},
+        }
+        return {node_id: each.get(feature, DISABLED).max for node_id, each in features.items()}
 
 
 class TopicImage(msgspec.Struct, frozen=True, gc=False):

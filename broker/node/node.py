@@ -78,6 +78,7 @@ from protocol.extensions.forecast_status import ForecastStatus
 from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE
 from protocol.extensions.migration_call import MIGRATION_FEATURE, MIGRATION_LEVEL
 from protocol.extensions.node_health import HEALTH_FEATURE
+from protocol.extensions.protection import PROTECTION_FEATURE
 from protocol.features import VersionRange, supported_features
 from protocol.ids import Uuid
 from raft.events import DuplicateNodeIdError, QuorumInvariantError
@@ -524,7 +525,7 @@ class Node:
             self._registered_endpoints(is_controller=False),
             config.broker_rack,
             supported_features()
-            | dict.fromkeys((LOG_RECOVERY_FEATURE, HEALTH_FEATURE), VersionRange(0, 1))
+            | dict.fromkeys((LOG_RECOVERY_FEATURE, HEALTH_FEATURE, PROTECTION_FEATURE), VersionRange(0, 1))
             | {MIGRATION_FEATURE: VersionRange(0, MIGRATION_LEVEL)},
             [each.id for each in self.directories.directories.values() if each.id is not None],
             self._logs.previous_broker_epoch,

@@ -52,6 +52,7 @@ from config.authorizer import super_users
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
 from protocol.extensions.migration_call import MIGRATION_FEATURE, MIGRATION_LEVEL
+from protocol.extensions.protection import PROTECTION_FEATURE
 from protocol.extensions.tags import Tag
 from protocol.extensions.voter_conditions import Conditions
 from protocol.features import VersionRange, supported_features
@@ -262,7 +263,11 @@ class QuorumMember:
         )
         self._scrubber = MetadataScrubber(environment, metadata_log, self.raft, self._replace_snapshot)
         if config.is_controller:
-            features = {**supported_features(), MIGRATION_FEATURE: VersionRange(0, MIGRATION_LEVEL)}
+            features = {
+                **supported_features(),
+                MIGRATION_FEATURE: VersionRange(0, MIGRATION_LEVEL),
+                PROTECTION_FEATURE: VersionRange(0, 1),
+            }
             self._registrar = ControllerRegistrar(
                 ControllerIdentity(config.node_id, incarnation, endpoints, features),
                 self.channel,

@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING, TypeVar
 
 from broker.api.handlers.context import StatusSources
 from broker.metadata.broker_hosts import list_hosts
+from broker.metadata.image import ConfigResourceType
 from broker.metadata.normalized_keys import has_choice, normalizes_keys
 from config.backup_secret import secret_of
 from config.cluster_settings import report_settings
 from config.migration import SOURCE_KEY
+from config.protection import PROTECTED
 from protocol.extensions import node_status
 from protocol.extensions.broker_backup import SECRET_ID_KEY, UPLOADED_BYTES_KEY
 from protocol.extensions.client_access import ClientAccess
@@ -57,6 +59,7 @@ def broker_sources(node: Node) -> StatusSources:
             _source(node_status.CLIENT_ACCESS, lambda: _describe_client_access(node)),
             _source(node_status.UNFINISHED_COPIES, lambda: _list_unfinished_copies(node)),
             _source(node_status.NORMALIZED_KEYS, lambda: _describe_normalized_keys(node)),
+            _source(node_status.PROTECTED_TOPICS, lambda: _list_protected_topics(node)),
         )
     )
     unmatched = [each.key for each in sources.keys() ^ set(node_status.STATUSES)]
@@ -85,6 +88,15 @@ def _list_hosts(node: Node) -> dict[int, str]:
 def _list_unfinished_copies(node: Node) -> list[str] | None:
     image = node.quorum.cache.image
     return sorted(name for name in image.topics.by_name if SOURCE_KEY in image.configs.of_topic(name)) or None
+
+
+def _list_protected_topics(node: Node) -> dict[str, bool]:
+    resources = node.quorum.cache.image.configs.resources
+    return {
+        node_status.PROTECTED_TOPICS.key + resource.name: True
+        for resource, config in resources.items()
+        if PROTECTED in config and resource.type == ConfigResourceType.TOPIC
+    }
 
 
 def _describe_backup(node: Node) -> dict[str, str] | None:

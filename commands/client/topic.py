@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from admin.protection import list_protected, refuse_protected
 from admin.settings import config_error_hints
 from client.client import Client
 from client.errors import ClientError, RefusedError
@@ -91,6 +92,12 @@ def add(parser: argparse.ArgumentParser) -> None:
         "-p", "--partition", type=int, action="append", metavar="N", help="only of this partition (repeatable)"
     )
 
+    protect = add_action(actions, "protect", _run_protect, "stop all clients from deleting topics or their records")
+    add_names(protect, "topic", _NAMES, count="+")
+
+    unprotect = add_action(actions, "unprotect", _run_unprotect, "end the protection of topics")
+    add_names(unprotect, "topic", _NAMES, count="+")
+
     accept = add_action(actions, "accept", _run_accept, "stop reporting that topics are less durable than the default")
     add_names(accept, "topic", f"{_NAMES}, which also covers future topics", count="+")
     accept.add_argument("--undo", action="store_true", help="report them again")
@@ -107,6 +114,7 @@ _LIST_COLUMNS = (Column("topic"), Column("partitions", is_number=True), Column("
 def _run_list(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         topics = {topic.name: topic for topic in all_topics(client)}
+        protected = list_protected(client)
     names = [name for name in topics if options.internal or name not in COORDINATOR_TOPICS]
     if options.names:
         names = match_names(options.names, topics, "topic", with_internal=options.internal)
@@ -115,10 +123,11 @@ def _run_list(options: argparse.Namespace) -> int:
             "topic": name,
             "partitions": len(topics[name].partitions),
             "replicas": max((len(partition.replicas) for partition in topics[name].partitions), default=0),
+            **({"protected": name in protected} if protected else {}),
         }
         for name in names
     )
-    show(rows, _LIST_COLUMNS, output_format(options))
+    show(rows, (*_LIST_COLUMNS, Column("protected")) if protected else _LIST_COLUMNS, output_format(options))
     return OK
 
 
@@ -312,6 +321,7 @@ def _run_delete(options: argparse.Namespace) -> int:
     attempts = Attempts()
     with client_of(options) as client:
         names = _find_topics(client, options.names, if_exists=options.if_exists)
+        refuse_protected(client, names, "deleted")
         _warn_of_internal(names)
         if names and not options.yes:
             confirm(
@@ -371,6 +381,7 @@ def _run_trim(options: argparse.Namespace) -> int:
     attempts = Attempts()
     with client_of(options) as client:
         names = _find_topics(client, options.names)
+        refuse_protected(client, names, "trimmed")
         partitions = _partitions_to_trim(client, names, options.partition)
         first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
         ends = list_offsets(client, dict.fromkeys(partitions, LATEST))
@@ -448,6 +459,20 @@ def _new_start_offsets(
         # If no record is that recent, all are deleted.
         return {each: ends[each] if found[each].offset == UNKNOWN else found[each].offset for each in found}
     return {each: min(before, end) for each, end in ends.items()}
+
+
+def _run_protect(options: argparse.Namespace) -> int:
+    from commands.client.topic_protect import protect
+
+    with client_of(options) as client:
+        return protect(client, _find_topics(client, options.names), options)
+
+
+def _run_unprotect(options: argparse.Namespace) -> int:
+    from commands.client.topic_protect import unprotect
+
+    with client_of(options) as client:
+        return unprotect(client, _find_topics(client, options.names), options)
 
 
 def _run_accept(options: argparse.Namespace) -> int:

@@ -18,7 +18,7 @@ class Change(NamedTuple):
     kind: str
     name: str
     action: str
-    """What the change does: the word `create`, or the name of the setting or property that gets a new value."""
+    """What the change does: `create`, `protect`, or the name of the setting or property that gets a new value."""
     old: str | None = None
     new: str | None = None
     risk: str | None = None
@@ -49,6 +49,10 @@ class Plan:
     withheld: list[Change] = field(default_factory=list)
     steps: list[Callable[[], object]] = field(default_factory=list)
     """The functions that make the changes. They are ordered so that it is safe to stop after any of them."""
+    last_steps: list[Callable[[], object]] = field(default_factory=list)
+    """The functions that run once the cluster shows the results of `steps`."""
+    waiting: list[str] = field(default_factory=list)
+    """Messages about changes that a node postpones, because the cluster is not ready for them."""
     warnings: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
     """Messages about declarations that do not apply to this cluster, such as ACLs where nobody logs in. Skipping these

@@ -26,6 +26,7 @@ from commands.secret_files import read_password
 from config.apply_messages import HISTORY_KEY
 from config.definition import ConfigError, Type, parse_type
 from config.migration import SOURCE_KEY
+from config.protection import PROTECTED
 from config.restore_keys import RESTORE_KEYS
 from protocol.acls import WILDCARD, Permission
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -128,6 +129,8 @@ class Acls(NamedTuple):
 class Declarations:
     cluster: Settings = field(default_factory=lambda: Settings("", {}))
     topics: dict[str, Topic] = field(default_factory=dict)
+    protected: set[str] = field(default_factory=set)
+    """The topics to protect. That takes several requests, so the setting is not in their `config`."""
     subjects: list[Subject] = field(default_factory=list)
     groups: dict[str, Settings] = field(default_factory=dict)
     users: dict[str, User] = field(default_factory=dict)
@@ -160,7 +163,10 @@ def read_declarations(file: str) -> Declarations:
             raise value.error(f"the topics {other} and {name} collide, because Kafka treats . and _ alike")
         keys = value.entries(f"topic {name}", TOPIC_KEYS)
         counts = _count(keys, "partitions", 2**31 - 1), _count(keys, "replicas", 2**15 - 1)
-        found.topics[name] = Topic(value.place, *counts, _config("topic", keys))
+        config = _config("topic", keys)
+        if config.pop(PROTECTED, None) is not None:
+            found.protected.add(name)
+        found.topics[name] = Topic(value.place, *counts, config)
         found.subjects += [_subject(name + end, keys[key], folder) for key, end in SCHEMA_KEYS.items() if key in keys]
     found.groups = {name: _settings("group", value) for name, value in _named(sections["groups"], "groups")}
     found.users = {name: _user(name, value, folder) for name, value in _named(sections["users"], "users")}
@@ -217,7 +223,8 @@ def parse_setting(kind: str, name: str, value: Value) -> str:
     if len(text.encode()) > TEXT_BYTES_MAX:
         raise value.error(f"{name} has more than {TEXT_BYTES_MAX} bytes")
     try:
-        parse_type(key, text)
+        if parse_type(key, text) is False and name == PROTECTED:
+            raise value.error(f"a file cannot end a protection: remove {name}, and run `barnabas topic unprotect`")
     except ConfigError as error:
         raise value.error(f"{error}{setting_hint(kind, key.name, text)}") from None
     return text

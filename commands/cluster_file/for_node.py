@@ -139,9 +139,9 @@ class _Attempt:
         if plan.problems:
             return ApplyReport(problems=plan.problems, is_temporary=plan.lacks_brokers and request.expects_brokers)
         self._record_history(plan)
-        waiting, withheld = [], []
+        waiting, withheld = list(plan.waiting), []
         if request.action is Action.COMPARE:
-            waiting = [f"{each}: waits for `barnabas apply` or a restart" for each in plan.changes]
+            waiting += [f"{each}: waits for `barnabas apply` or a restart" for each in plan.changes]
         for each in plan.withheld:
             if str(each.risk).startswith(MAY_DELETE):
                 waiting.append(f"{each}: waits for an unreachable broker, because it {each.risk}")

@@ -17,6 +17,7 @@ from client.schemas.registry import Registry
 from commands.cluster_file.access import plan_acls, plan_quotas, plan_users
 from commands.cluster_file.changes import Plan
 from commands.cluster_file.declarations import Declarations
+from commands.cluster_file.protection import plan_protection
 from commands.cluster_file.subjects import SubjectPlanner
 from commands.cluster_file.topics import TopicPlanner
 from common.backoff import Backoff
@@ -40,6 +41,11 @@ class Applier(NamedTuple):
 
     def plan(self, *, updates_passwords: bool = False) -> Plan:
         """Compares the file with the cluster, and returns the changes without making them. Raises ClientError."""
+        plan = self._plan_steps(updates_passwords=updates_passwords)
+        plan_protection(self.client, self.wanted, plan, self.running_brokers)
+        return plan
+
+    def _plan_steps(self, *, updates_passwords: bool = False) -> Plan:
         plan = Plan(self.withholds, self.existed, warnings=list(self.wanted.warnings))
         TopicPlanner(self.client, self.wanted, plan, running_brokers=self.running_brokers).plan()
         # A registry creates its topic at its first request, with no more replicas than there are brokers.
@@ -74,10 +80,12 @@ class Applier(NamedTuple):
             if time.monotonic() > deadline_s:
                 raise UnsettledError(f"The cluster still differs, perhaps by somebody else's change: {some_of(left)}")
             time.sleep(backoff.next_delay())
+        for step in plan.last_steps:
+            step()
 
     def _differences(self, applied: Plan) -> list[str]:
         try:
-            now = self.plan()
+            now = self._plan_steps()
         except RefusedError as error:
             if error.missing_permission is None:
                 raise

@@ -55,6 +55,7 @@ class ClusterView:
     time_lags: Mapping[str, TimeLag] = field(default_factory=dict)
     unfinished_copies: frozenset[str] = frozenset()
     """The topics that reject writes until `barnabas migrate topics` has finished them."""
+    protected_topics: frozenset[str] = frozenset()
 
     @cached_property
     def topics(self) -> Mapping[str, Topic]:

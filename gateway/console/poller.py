@@ -18,9 +18,10 @@ from admin.diagnosis.broker_clients import led_partitions
 from admin.diagnosis.rates import OffsetSample, rates
 from admin.diagnosis.sampler import ClusterSampler
 from admin.diagnosis.snapshot import Snapshot, Topic
+from admin.protection import list_protected
 from client.broker_status import ask_status
 from client.client import Client
-from client.errors import ClientError, UnreachableError
+from client.errors import ClientError, RefusedError, UnreachableError
 from client.log_dirs import leader_sizes
 from client.offsets import offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
@@ -152,6 +153,8 @@ class _Sampler:
         self._topics: list[Topic] | None = None
         self._operations = _ALL_OPERATIONS
         self._copies: frozenset[str] = frozenset()
+        self._protected: frozenset[str] = frozenset()
+        self._asks_protected = True
         self.points = points
 
     def take(self) -> ClusterView:
@@ -163,6 +166,7 @@ class _Sampler:
             self._fetch_time_lags(snapshot, sample)
         if snapshot.topics is not self._topics:
             self._fetch_copies(snapshot, sample)
+            self._fetch_protected()
         self._topics = snapshot.topics
         found = rates(self._before, sample, snapshot.topics, INTERNAL_TOPICS)
         has_rates = self._before is not None
@@ -187,6 +191,7 @@ class _Sampler:
             self._remote_sizes,
             self._time_lags,
             self._copies,
+            self._protected,
         )
 
     def _fetch_time_lags(self, snapshot: Snapshot, sample: OffsetSample) -> None:
@@ -200,6 +205,13 @@ class _Sampler:
         if broker is not None and self._operations & 1 << Operation.DESCRIBE_CONFIGS:
             with suppress(ClientError):  # The brokers reject the writes in any case.
                 self._copies = frozenset().union(*ask_status(self._client, broker, COPIES_STATUS_KEY, list[str]))
+
+    def _fetch_protected(self) -> None:
+        try:
+            if self._asks_protected:
+                self._protected = list_protected(self._client, skips_denied=False)
+        except ClientError as error:  # The cluster enforces the protection in any case.
+            self._asks_protected = not isinstance(error, RefusedError)  # Apache Kafka would log every denial.
 
     def _fetch_log_sizes(self, snapshot: Snapshot, sample: OffsetSample) -> None:
         failed = sample.lacks_ends

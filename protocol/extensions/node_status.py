@@ -26,6 +26,7 @@ from protocol.extensions.hosts_status import HOSTS_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.migration_call import COPIES_STATUS_KEY
 from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
+from protocol.extensions.protection import PROTECTED_TOPICS_PREFIX
 from protocol.extensions.refusals import REFUSALS_KEY, Refusal
 from protocol.extensions.replica_differences import DIFFERENCES_KEY, ReplicaDifference
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
@@ -105,6 +106,8 @@ class Status(Generic[T]):
     selection: Selection = Selection.NAMED
     details: Details[T] | None = None
     is_for_doctor: bool = True
+    is_by_topic: bool = False
+    """Whether each key is the prefix and a topic's name. A caller gets only the topics that it may describe."""
 
     @property
     def is_prefix(self) -> bool:
@@ -265,6 +268,16 @@ NORMALIZED_KEYS: Final = Status(
     selection=Selection.ALONE,
     is_for_doctor=False,
 )
+PROTECTED_TOPICS: Final = Status(
+    PROTECTED_TOPICS_PREFIX,
+    dict[str, bool],
+    "an entry for each [protected topic](../run/protect.md) that the caller may describe",
+    access=Access.ANYONE,
+    overflow=Overflow.REFUSE,
+    selection=Selection.ALONE,
+    is_for_doctor=False,
+    is_by_topic=True,
+)
 STATUSES: Final[tuple[Status[Any], ...]] = (
     BACKUP,
     SHARED_DISK,
@@ -285,6 +298,7 @@ STATUSES: Final[tuple[Status[Any], ...]] = (
     SETTINGS,
     UNFINISHED_COPIES,
     NORMALIZED_KEYS,
+    PROTECTED_TOPICS,
 )
 
 DEAD_LETTER_RULES: Final = Status(

@@ -10,6 +10,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.down_nodes import lacks_majority
 from admin.diagnosis.finding import Finding
+from admin.diagnosis.findings.addresses import suggest_change
 from admin.diagnosis.findings.node_remedies import START_SERVICE, advise_start, advise_start_services
 from admin.diagnosis.remedy import Advice, Step, advise, as_root, join_steps
 from admin.diagnosis.setups import Setup, find_setup, is_generated
@@ -36,6 +37,7 @@ _WAIT: Final = "This must wait until more than half of the controllers are up"
 
 def adapt_remedy(finding: Finding, snapshot: Snapshot) -> Finding:
     steps, last_resort = join_steps(_choose_remedy(finding, snapshot)), join_steps(finding.last_resort)
+    steps, last_resort = (tuple(_unprotect_first(each, snapshot) for each in part) for part in (steps, last_resort))
     if any(map(_needs_quorum, steps + last_resort)) and lacks_majority(snapshot):
         steps = tuple(Step(f"{each.text}. {_WAIT}") if _needs_quorum(each) else each for each in steps)
         last_resort = () if any(map(_needs_quorum, last_resort)) else last_resort
@@ -52,6 +54,14 @@ def adapt_to_folders(advice: Advice, snapshot: Snapshot) -> Advice:
     if adapted == steps or find_setup(snapshot) is not Setup.FOLDER:
         return steps
     return join_steps(adapted, "These commands need the variable BARNABAS_DIR, with the folder of that node")
+
+
+def _unprotect_first(step: Step, snapshot: Snapshot) -> Step:
+    topics = sorted({each.deletes_from for each in step.commands}.intersection(snapshot.protected_topics))
+    if not topics:
+        return step
+    unprotect = suggest_change(snapshot, "topic", "unprotect", names=topics)
+    return Step(f"{step.text} (the topic is protected; protect it again afterwards)", (unprotect, *step.commands))
 
 
 def _needs_quorum(step: Step) -> bool:

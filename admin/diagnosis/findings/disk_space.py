@@ -58,5 +58,5 @@ def advise_freeing(snapshot: Snapshot, broker: Broker, retention_ms: int) -> Adv
                 f"Topic {topic.name} takes {size_text(size)} there. To delete its records older than "
                 f"{duration_text(retention_ms / 1000)} for good, now and in future"
             )
-            return join_steps(text, advise(warning, shorten))
+            return join_steps(text, advise(warning, shorten._replace(deletes_from=topic.name)))
     return advise(f"{text}. To see the topics' sizes", suggest_command(snapshot, "topic", "describe"))

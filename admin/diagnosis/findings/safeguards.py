@@ -18,6 +18,7 @@ from admin.diagnosis.findings.tiering import advise_store_repair
 from admin.diagnosis.remedy import Advice, Command, advise, join_steps, prefix_advice
 from admin.diagnosis.snapshot import Snapshot
 from client.advice import shell_quote
+from config.retention import DELETING_KEYS
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.ids import TopicPartition
@@ -61,7 +62,9 @@ def _unset_setting(case: Case) -> Advice:
     if kind == "topic" and names[-1] == "log.cleanup.policy":
         own_policy = case.change("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
         return advise("check the topic's retention, and give it a policy of its own", own_policy)
-    return advise("set a valid value, or remove it", case.change("config", "unset", kind, names=tuple(names)))
+    unset = case.change("config", "unset", kind, names=tuple(names))
+    is_deleting = kind == "topic" and names[-1] in DELETING_KEYS
+    return advise("set a valid value, or remove it", unset._replace(deletes_from=names[0]) if is_deleting else unset)
 
 
 def _move_folder(case: Case) -> Advice:
@@ -221,13 +224,14 @@ def _repair_copy(case: Case) -> Advice:
 
 def _confirm_tiering_off(case: Case) -> Advice:
     confirm = case.change("config", "set", "topic", names=(case.subject, "remote.log.delete.on.disable=true"))
-    return advise("if they are not needed", confirm)
+    return advise("if they are not needed", confirm._replace(deletes_from=case.subject))
 
 
-def _trim(case: Case) -> str:
+def _trim(case: Case) -> Command:
     name, _, offset = case.subject.rpartition("@")
     topic, _, partition = name.rpartition("-")
-    return case.command("topic", "trim", f"--partition={partition}", f"--before={offset}", names=(topic,))
+    line = case.command("topic", "trim", f"--partition={partition}", f"--before={offset}", names=(topic,))
+    return Command(line, deletes_from=topic)
 
 
 def _close_gap(case: Case) -> Advice:

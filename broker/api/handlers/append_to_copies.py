@@ -28,7 +28,6 @@ from protocol.extensions.migration_call import (
     CopyResult,
 )
 from protocol.extensions.serialization import to_msgpack
-from protocol.features import DISABLED
 from storage.copied_batches import split_copied
 from storage.log import AppendInfo
 
@@ -45,7 +44,8 @@ async def handle_call(node: NodeServices, encoded: bytes) -> bytes:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"the call is malformed: {error}") from None
     if len(call.appends) > APPENDS_MAX:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"a call may name at most {APPENDS_MAX} partitions")
-    levels = _read_levels(node)
+    voter_ids = (each.id for each in node.config.controller_quorum_voters)
+    levels = node.metadata.image.cluster.list_levels(MIGRATION_FEATURE, voter_ids)
     if unsupported := sorted(node_id for node_id, level in levels.items() if not level):
         return to_msgpack(CopyReply([], unsupported))
     timeout_s = min(max(call.timeout_ms, 0), TIMEOUT_MAX_MS) / 1000
@@ -61,18 +61,6 @@ async def handle_call(node: NodeServices, encoded: bytes) -> bytes:
             results[-1].set_result(_describe_failure(error))
         await slicer.pause()
     return to_msgpack(CopyReply(await asyncio.gather(*results), levels=levels))
-
-
-def _read_levels(node: NodeServices) -> dict[int, int]:
-    """Returns the level of each registered node, running or not. A node with level 0 would not protect a copy."""
-    cluster = node.metadata.image.cluster
-    features = {
-        **{each.id: {} for each in node.config.controller_quorum_voters},
-        **{each.id: each.supported_features for each in cluster.controllers.values()},
-        # An old metadata.version has no registrations of controllers, and a node's two roles share one release.
-        **{each.id: each.supported_features for each in cluster.brokers.values()},
-    }
-    return {node_id: each.get(MIGRATION_FEATURE, DISABLED).max for node_id, each in features.items()}
 
 
 class _CopyLeader:

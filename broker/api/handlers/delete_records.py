@@ -2,7 +2,8 @@
 
 Offset -1 means the high watermark. The response is sent once this broker has written the new start offset to disk, and
 every other live replica has adopted that offset. If that takes too long, the partition gets REQUEST_TIMED_OUT. The next
-retention run deletes the segments below the new start offset. Internal and compact-only topics are rejected.
+retention run deletes the segments below the new start offset. Internal, protected and compact-only topics are
+rejected.
 
 Counterpart: ReplicaManager.deleteRecords, Partition.deleteRecordsOnLeader, DelayedDeleteRecords. Kafka may respond up
 to a minute before it writes the new start offset to its checkpoint file.
@@ -19,6 +20,7 @@ from broker.api.handlers.partition_waits import PartitionWaits
 from broker.environment.deferred import then
 from broker.environment.time_slicing import finish_in_slices, start_in_slices
 from broker.replication.replica import Replica
+from config.protection import PROTECTED
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
@@ -85,12 +87,13 @@ def _requested_offsets(request: DeleteRecordsRequest) -> dict[str, dict[int, int
 
 
 def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
-    found = context.node.metadata.image.topics.by_name.get(topic)
+    image = context.node.metadata.image
+    found = image.topics.by_name.get(topic)
     if found is None or partition not in found.partitions:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     if is_internal(topic):
         raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION)
-    if context.node.config.barnabas_read_only:
+    if context.node.config.barnabas_read_only or PROTECTED in image.configs.of_topic(topic):
         raise ApiError(ErrorCode.POLICY_VIOLATION)
     replica = context.node.replicas.replica(topic, partition)
     if replica.settings.rules.is_unfinished_copy:

@@ -92,6 +92,10 @@ def describe_status(status: Status[Any], context: AnyContext) -> list[Config]:
     if value is None:
         return []
     values = value if status.is_prefix else {status.key: value}
+    if status.is_by_topic:
+        topics = {key: key.removeprefix(status.key) for key in values}
+        hidden = context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics.values(), str, log=False)
+        values = {key: each for key, each in values.items() if topics[key] not in hidden}
     return [build_entry(status, key, each) for key, each in values.items()]
 
 

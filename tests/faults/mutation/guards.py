@@ -274,6 +274,14 @@ GUARDS = [
         _of("config.retention_hold", "choose_first_retention", "is_held"),
     ),
     (["broker/controller/test_topics.py"], _of("broker.controller.topics", "_choose_min_replicas", "_create_placer")),
+    (
+        ["broker/controller/test_protection.py"],
+        [
+            *_of("broker.controller.protection", "check_deletion", "list_kept_keys", "check_settings"),
+            *_of("broker.controller.protection", "_choose_stored_value", "_check_protected", "_check_newly_protected"),
+            *_of("config.protection", "list_stored_keys", "find_forbidden_changes"),
+        ],
+    ),
 ]
 """Test paths below tests/unit, and functions."""
 

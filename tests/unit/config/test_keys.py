@@ -133,6 +133,7 @@ def test_the_keys_with_effect_are_those_that_are_read() -> None:
     paths = [path for package in packages for path in (ROOT / package).rglob("*.py")]
     # The broker takes the names of some keys from these files, which it shares with the commands.
     paths += [ROOT / "config/dead_letters.py", ROOT / "config/apply_messages.py", ROOT / "config/migration.py"]
+    paths += [ROOT / "config/protection.py"]
     # The keys in these files take effect in `doctor`.
     paths += [ROOT / "config/durability_keys.py", ROOT / "config/retention_hold.py", ROOT / "config/backup_secret.py"]
     paths += [ROOT / "admin/diagnosis/setups.py"]

@@ -9,6 +9,7 @@ import pytest
 from broker.node.saturation import LevelHistory
 from broker.replication.log_reporter import LogReporter
 from config.migration import SOURCE_KEY
+from config.protection import PROTECTED
 from protocol.acls import ANONYMOUS, CLUSTER_NAME, Operation, Permission, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
@@ -56,6 +57,7 @@ OUTCOMES = {
     "barnabas.forecast.status": (NO, NO, NO, ALL, ALL),
     "barnabas.health.status": (NO, ALL, ALL, ALL, ALL),
     "barnabas.migration.status": (NO, NO, NO, ALL, ALL),
+    "barnabas.protection.status.": (ALL, ALL, ALL, ALL, ALL),
     "barnabas.refusals.status": (NO, NO, NO, PART, ALL),
     "barnabas.rest.keys.normalized": (ALL, ALL, ALL, ALL, ALL),
     "barnabas.saturation.status": (NO, NO, NO, PART, ALL),
@@ -69,12 +71,14 @@ OUTCOMES = {
 ONLY_ALONE = [
     "barnabas.apply.status",
     "barnabas.dead.letter.rules",
+    "barnabas.protection.status.",
     "barnabas.rest.keys.normalized",
     "barnabas.tiered.status.partitions",
     "barnabas.tiered.verify.tiered:0:0",
 ]
 WITH_DETAILS = ["barnabas.apply.status", "barnabas.refusals.status", "barnabas.saturation.status"]
 DETAIL = "confidential"
+KEEPS_ALL = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 
 
 async def describe(cluster, keys, name="1"):
@@ -105,6 +109,7 @@ async def fill_statuses(cluster):
     copy = CreateTopicsRequest.CreatableTopic(name="copy", num_partitions=1, replication_factor=1)
     copy.configs = [CreateTopicsRequest.CreatableTopicConfig(name=SOURCE_KEY, value="source")]
     await node.quorum.controller.handle(CreateTopicsRequest(topics=[copy]), 7, is_migration=True)
+    await cluster.configure({**KEEPS_ALL, PROTECTED: "true"})
     node.cluster_file.update(ApplyStatus(broker=1, state=ApplyState.FAILED, file=DETAIL, reason=DETAIL))
     node.broker.refusals.add(RefusalKey(RefusalKind.JOBS_DROPPED, group=DETAIL))
     node.broker.replicas.safeguards.update(Reason.STRAY_LOG, "folder", "why")

@@ -1,0 +1,1 @@
+"""`barnabas topic protect`, against every kind of client."""
