@@ -18,6 +18,7 @@ A browser would take seconds to render longer highlighted text.
 FOLDS_MAX: Final = 2000
 FOLD_DEPTH_MAX: Final = 32
 _OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
+_COMMAND_LINE: Final = re.compile(r":\n  +([^\n`]+)\Z")
 _TOKEN: Final = re.compile(r'("(?:[^"\\]|\\.)*+"?)(\s*+:)?|(-?\d[\d.eE+-]*+|true|false|null)')
 
 
@@ -27,8 +28,11 @@ def visible(text: object) -> str:
 
 
 def sentence(text: object) -> Markup:
-    """Converts a text for the user to HTML. Anything between backticks, such as a command, becomes a <code> element."""
-    parts = visible(text).split("`")
+    """Converts a text for the user to HTML.
+
+    Anything between backticks becomes a <code> element, and so does a command that follows on its own, indented line.
+    """
+    parts = visible(_COMMAND_LINE.sub(r": `\1`", str(text))).split("`")
     if len(parts) % 2 == 0:
         return as_html("`".join(parts))
     return Markup().join(Markup("<code>%s</code>") % part if place % 2 else part for place, part in enumerate(parts))

@@ -7,14 +7,18 @@ preview is made again and compared. The server stores nothing, so this also work
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
+
+from protocol.ids import TopicPartition
 
 CONFIRMATION: Final = "confirmation"
 PLAN: Final = "plan"
 FRESH_S: Final = 120
 """How long a preview stays valid while its counts change."""
+_PLANNED: Final = re.compile(r"^(\d{1,18}) (\d{1,9}) ([\w.-]+)\r?$", re.ASCII | re.MULTILINE)
 
 
 class Preview(NamedTuple):
@@ -53,3 +57,12 @@ class Preview(NamedTuple):
 
 def digest_of(value: object) -> str:
     return sha256(repr(value).encode()).hexdigest()
+
+
+def format_offsets(offsets: Mapping[TopicPartition, int]) -> str:
+    """Returns offsets as the text of a preview's `plan`."""
+    return "\n".join(f"{offset} {each.partition} {each.topic}" for each, offset in offsets.items())
+
+
+def parse_offsets(plan: str) -> dict[TopicPartition, int]:
+    return {TopicPartition(topic, int(number)): int(offset) for offset, number, topic in _PLANNED.findall(plan)}

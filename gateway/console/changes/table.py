@@ -19,9 +19,18 @@ CHANGES: Final = (
         "deleted",
         topics.preview_deletion,
     ),
-    FormAction("/topics/{topic}/empty", "topics/empty.html", before_deletion, topics.empty, "deleted"),
+    FormAction(
+        "/topics/{topic}/empty", "topics/empty.html", before_deletion, topics.empty, "deleted", topics.preview_emptying
+    ),
     FormAction("/topics/{topic}/extend", "topics/extend.html", topics.before_extension, topics.extend, "saved"),
-    FormAction("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),
+    FormAction(
+        "/topics/{topic}/setting",
+        "topics/setting.html",
+        topics.one_setting,
+        topics.change_setting,
+        "saved",
+        topics.preview_setting,
+    ),
     FormAction("/topics/{topic}/produce", "topics/produce.html", records.draft, records.write, "written"),
     FormAction(
         "/group/offsets", "groups/offsets.html", groups.offsets_form, groups.set_offsets, "saved", groups.preview_move

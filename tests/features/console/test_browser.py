@@ -314,6 +314,52 @@ def test_a_topic_is_made_written_to_and_deleted_by_hand(page: Page) -> None:
     assert page.get_by_text("by-hand").count() == 0
 
 
+def test_a_setting_that_deletes_records_asks_first(page: Page, served: Served, producer: Producer) -> None:
+    with served.connect() as client:
+        shop.create(client, NewTopic("archive", 1, configs=FOR_EVER))
+        producer.produce("archive", "from 1970", timestamp=1)
+        assert producer.flush(DEADLINE_S) == 0
+        commit(client, "archivists", {TopicPartition("archive", 0): 0})
+    visit(page, "/topics/archive/setting?key=retention.ms")
+    preview = page.get_by_role("region", name="Preview")
+    page.get_by_role("button", name="Reset to default").click()
+    expect(preview).to_contain_text("older than 7 days")
+    page.get_by_label("Value").fill("6m")
+    expect(preview).to_have_count(0)
+    page.keyboard.press("Enter")
+    expect(preview).to_contain_text("older than 6 minutes.archivists has not read 1 of them.")
+    expect(preview).to_be_focused()
+    assert faults(page) == []
+    page.get_by_role("button", name="Reset to default").click()
+    page.get_by_role("button", name="Reset and delete records").click()
+    expect(page.locator("tr", has_text=re.compile(r"^\s*retention\.ms"))).to_contain_text("604800000")
+
+
+@pytest.mark.parametrize("has_scripts", [True, pytest.param(False, marks=pytest.mark.long)])
+def test_a_double_click_acts_once(browser: Browser, address: str, has_scripts: bool) -> None:
+    def send_twice(route: Route) -> None:
+        """The browser discards the first response, whenever the second click comes."""
+        if route.request.method == "POST":
+            assert route.fetch(max_redirects=0).status == 303
+        route.continue_()
+
+    topic = f"clicked-{has_scripts}"
+    with tab(browser, address, java_script_enabled=has_scripts) as page:
+        page.route("**/*", send_twice)
+        page.goto("/new-topic")
+        page.get_by_label("Name").fill(topic)
+        page.get_by_role("button", name="Create").click()
+        page.get_by_role("link", name="Produce").click()
+        page.get_by_role("button", name="Write").click()
+        page.wait_for_url("**/records/0/0")
+        page.get_by_role("link", name="Empty").click()
+        expect(page.locator("main")).to_contain_text(f"This deletes 1 record of {topic}.")
+        page.get_by_role("button", name="Delete the records").click()
+        page.get_by_role("link", name="Delete").click()
+        page.get_by_role("button", name="Delete the topic").click()
+        page.wait_for_url("**/topics")
+
+
 # Schemas.
 
 

@@ -93,6 +93,16 @@ def test_an_old_page_does_not_delete_a_new_topic_of_the_same_name(served: Served
     assert refused.confirm().page.status == 303
 
 
+def test_a_topic_that_was_shown_as_empty_is_not_deleted_with_records(served: Served) -> None:
+    create(served, "filling", partitions="1")
+    shown = open_form(served.app, "/topics/filling/delete")
+    assert "can create a deleted topic again" in shown.page.text
+    for status in (400, 303):  # The second preview has records, and more of them do not outdate it.
+        send(served.app, "/topics/filling/produce", value="x")
+        shown = shown.confirm()
+        assert shown.page.status == status
+
+
 def test_a_rejected_form_keeps_its_input_and_says_why(served: Served) -> None:
     for fields, why in (
         ({"name": "a/b"}, "a/b"),
@@ -184,14 +194,41 @@ def test_a_topic_that_another_client_just_created_is_shown(served: Served) -> No
 def test_emptying_leaves_the_topic(served: Served) -> None:
     create(served, "full", partitions="1")
     send(served.app, "/topics/full/produce", value="x")
-    assert "up to 1 record" in ask(served.app, "/topics/full/empty").text
-    assert send(served.app, "/topics/full/empty").status == 303
+    shown = open_form(served.app, "/topics/full/empty")
+    assert "This deletes 1 record of full." in shown.page.text
+    send(served.app, "/topics/full/produce", value="newer than the preview")
+    assert shown.confirm().page.status == 303
     partition = TopicPartition("full", 0)
     with served.connect() as client:
-        assert [list_offsets(client, {partition: place})[partition].offset for place in (EARLIEST, LATEST)] == [1, 1]
+        assert [list_offsets(client, {partition: place})[partition].offset for place in (EARLIEST, LATEST)] == [1, 2]
+    assert send(served.app, "/topics/full/empty").status == 303
+    assert "It has no records" in ask(served.app, "/topics/full/empty").text
     create(served, "compacted", policy="compact")
     send(served.app, "/topics/compacted/produce", key="a", value="x")
-    assert "can be trimmed" in send(served.app, "/topics/compacted/empty").text
+    refusal = ask(served.app, "/topics/compacted/empty").text
+    assert "cannot be trimmed or emptied" in refusal and "<code>barnabas config set" in refusal
+    assert "Delete the records" not in refusal
+
+
+def test_a_setting_that_deletes_records_is_applied_only_as_it_was_confirmed(served: Served) -> None:
+    create(served, "aged", partitions="1", settings="retention.ms=-1")
+    address = "/topics/aged/setting?key=retention.ms"
+    with served.connect() as client:
+        write_record(client, TopicPartition("aged", 0), Record(0, 1, None, b"old", []))
+    form = open_form(served.app, address)
+    assert "such as 90s" in form.page.text
+    for value, why in (("30", "would mean 30 milliseconds"), ("-5", "retention.ms"), ("6M", "a duration such as")):
+        refused = form.submit(value=value)
+        assert refused.page.status == 400 and why in refused.page.text and not refused.has_preview
+    asked = form.submit(value="60d")
+    assert "about 1 record of aged that are older than 60 days" in asked.page.text
+    for other in ({"value": "6m"}, {"value": "60d", "unset": "1"}):
+        assert "Nothing was changed" in asked.confirm(**other).page.text
+    assert filled(served.app, address)["value"] == "-1"
+    assert send(served.app, address, value="9000w").status == 303
+    assert "Nothing was changed" in asked.confirm(value="60d").page.text
+    assert form.submit(value="61d").confirm(value="61d").page.status == 303
+    assert filled(served.app, address)["value"] == str(61 * 86_400_000)
 
 
 def test_offsets_are_set_as_they_were_shown(served: Served) -> None:
