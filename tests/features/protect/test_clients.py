@@ -157,7 +157,7 @@ def test_a_restart_a_restore_and_a_shorter_default(tmp_path):
 
 @pytest.mark.long
 def test_a_streams_application_still_purges_its_own_topics(proxy, run, tmp_path):
-    for name in ("lines", "orders", "payments", "counts", "pairs"):
+    for name in ("lines", "left", "right", "counts", "pairs"):
         run.text(f"topic create {name}")
     run.text("topic protect lines counts")
     settings = {
@@ -175,6 +175,7 @@ def test_a_streams_application_still_purges_its_own_topics(proxy, run, tmp_path)
         return [each["start_offset"] for topic in described for each in topic["partitions"]]
 
     def is_purged():
+        program.check()
         produce(proxy.bootstrap, "lines", [b"one two"])  # Streams purges only when it commits.
         return any(list_starts("-repartition"))
 

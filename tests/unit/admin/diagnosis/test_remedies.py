@@ -193,6 +193,29 @@ def test_the_retention_of_a_topic_counts_only_if_it_frees_the_disk(settings, exp
     assert find_local_retention({"cleanup.policy": "delete", "retention.ms": "5000"} | settings) == expected
 
 
+@pytest.mark.parametrize(
+    ("reason", "subject"),
+    [
+        (None, "a full disk"),
+        (Reason.REMOTE_SEGMENTS_MISSING, "orders-0@70"),
+        (Reason.TIERING_OFF_UNCONFIRMED, "orders"),
+        (Reason.SETTING_UNUSABLE, "topic orders retention.ms"),
+    ],
+)
+def test_a_remedy_that_deletes_from_a_protected_topic_begins_with_unprotect(reason, subject):
+    snapshot = healthy()
+    if reason is None:
+        snapshot.brokers[0].log_dirs[0].usable_bytes = GB
+        snapshot.topics[2].partitions[0].size_bytes, snapshot.topics[2].retention_ms = 40 * GB, -1
+    else:
+        snapshot.brokers[0].safeguards = [Safeguard(reason=reason, subject=subject, detail="")]
+    snapshot.protected_topics = ["other"]
+    [plain] = list_problems(snapshot)
+    snapshot.protected_topics = ["orders"]
+    [problem] = list_problems(snapshot)
+    assert list_commands(problem) == ["barnabas topic unprotect orders -b kafka-1:9092", *list_commands(plain)]
+
+
 def test_no_shorter_retention_is_offered_while_retention_is_paused():
     snapshot = healthy()
     snapshot.topics[2].partitions[0].size_bytes, snapshot.topics[2].retention_ms = 40 * GB, -1

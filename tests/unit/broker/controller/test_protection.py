@@ -123,6 +123,10 @@ def test_false_removes_only_the_protection():
     assert alter(view_with({}), (PROTECTED, SET, "false")) == alter(view_with({}), (PROTECTED, DELETE, None)) == {}
 
 
+def test_a_protection_whose_retention_an_older_controller_has_removed_can_still_end():
+    assert alter(view_with({PROTECTED: "true"}), (PROTECTED, SET, "false")) == {}
+
+
 def test_an_unchanged_protection_is_written_again_for_nodes_that_have_dropped_it():
     request = altering(alteration(TOPIC, "t", (PROTECTED, SET, "true")))
     records = run_to_completion(incremental_alter_configs(view_with(PLAIN), request)).records
