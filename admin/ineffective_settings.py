@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from admin.settings import SOURCES, key_table
 from client.client import Client
-from client.configs import BROKER, Resource, describe_broker_configs, describe_configs
+from client.configs import BROKER, Entry, Resource, describe_broker_configs, describe_configs
 from client.errors import ClientError
 from client.name_matching import did_you_mean
 from common.listing import some_of
@@ -20,19 +20,21 @@ OWN_KEY: Final = "metrics.port"
 
 
 def find_ineffective_changes(
-    client: Client, kind: str, resource: Resource, changed: Collection[str], removed: Collection[str]
-) -> list[str]:
-    """Returns warnings about setting changes that would have no effect. Call this before making the change.
+    client: Client, kind: str, resources: Sequence[Resource], changed: Collection[str], removed: Collection[str]
+) -> dict[str, list[str]]:
+    """Returns warnings, by resource name, about changes that would have no effect. Call this before making them.
 
     Errors are ignored here: if the cluster is unreachable, making the change will fail anyway.
     """
-    found: list[str] = []
+    own: dict[Resource, list[str]] = {}
+    common: list[str] = []
     with suppress(ClientError), client.timeout(TIMEOUT_S):
-        found.extend(_not_set(client, kind, resource, removed))
-        found.extend(_ignored(client, kind, changed))
+        for resource, entries in _describe(client, resources, removed).items():
+            own[resource] = list(_not_set(kind, resource, entries, removed))
+        common.extend(_ignored(client, kind, changed))
         if kind == "cluster":
-            found.extend(_overridden(client, [*changed, *removed]))
-    return found
+            common.extend(_overridden(client, [*changed, *removed]))
+    return {each.name: [*own.get(each, ()), *common] for each in resources}
 
 
 def check_group_settings(client: Client, settings: Mapping[str, str]) -> list[str]:
@@ -45,10 +47,17 @@ def check_group_settings(client: Client, settings: Mapping[str, str]) -> list[st
     return check_topic(client, name).warnings
 
 
-def _not_set(client: Client, kind: str, resource: Resource, removed: Collection[str]) -> Iterator[str]:
-    if not removed:
-        return
-    sources = {each.name: SOURCES.get(each.config_source) for each in describe_configs(client, [resource])[resource]}
+def _describe(client: Client, resources: Sequence[Resource], keys: Collection[str]) -> dict[Resource, list[Entry]]:
+    if not keys:
+        return {}
+    # Each broker must be asked for its own settings.
+    batches = [[each] for each in resources] if resources[0].type == BROKER else [list(resources)]
+    found = client.map(lambda batch: describe_configs(client, batch, keys=list(keys), skips_denied=True), batches)
+    return {resource: entries for some in found for resource, entries in some.items()}
+
+
+def _not_set(kind: str, resource: Resource, entries: Sequence[Entry], removed: Collection[str]) -> Iterator[str]:
+    sources = {each.name: SOURCES.get(each.config_source) for each in entries}
     owner = "the cluster" if kind == "cluster" else f"{kind} {resource.name}"
     for key in removed:
         source = sources.get(key)

@@ -15,6 +15,7 @@ from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, Group, Topology, committed, list_all_groups
 from client.topics import all_topics
 from common.listing import some_of
+from config.retention import COMPACT, parse_policies
 
 TIMEOUT_S: Final = 5.0
 COMMIT_KEY: Final = "barnabas.new.partitions.commit.enable"
@@ -26,19 +27,19 @@ STREAMS_ASSIGNOR: Final = "stream"
 _MAY_SKIP: Final = "may skip the first records of the new partitions, unless auto.offset.reset is earliest"
 
 
-def check_compaction(client: Client, topic: str, settings: Mapping[str, str]) -> list[str]:
-    """Returns a warning if `settings` would turn compaction on for the topic. Call this before applying them."""
-    if not _compacts(settings.get(POLICY_KEY)):
-        return []
-    resource = Resource(TOPIC, topic)
+def check_compaction(client: Client, topics: Collection[str], settings: Mapping[str, str]) -> dict[str, str]:
+    """Returns a warning for each topic in which `settings` would turn compaction on. Call this before applying them."""
+    if COMPACT not in parse_policies(settings.get(POLICY_KEY)):
+        return {}
+    found = {}
     with suppress(ClientError), client.timeout(TIMEOUT_S):  # A policy that cannot be read may change.
-        if any(_compacts(each.value) for each in describe_configs(client, [resource], keys=[POLICY_KEY])[resource]):
-            return []
-    return [f"{topic}: {COMPACTION_WARNING}"]
-
-
-def _compacts(policy: str | None) -> bool:
-    return "compact" in (word.strip() for word in (policy or "").split(","))
+        found = describe_configs(
+            client, [Resource(TOPIC, each) for each in topics], keys=[POLICY_KEY], skips_denied=True
+        )
+    policies = {topic.name: each.value for topic, entries in found.items() for each in entries}
+    return {
+        each: f"{each}: {COMPACTION_WARNING}" for each in topics if COMPACT not in parse_policies(policies.get(each))
+    }
 
 
 class _Reader(NamedTuple):

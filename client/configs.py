@@ -115,8 +115,7 @@ def alter_configs(
     or remove.
     """
     edits = [(name, operation, value) for name, value in changes.items()]
-    # A controller changes the settings of any broker, even one that is down.
-    owner = CONTROLLER if client.of_controllers else _owner(resource, CONTROLLER)
+    owner = _find_changer(client, resource)
     errors = _alter(client, {resource: [*edits, *((name, DELETE, None) for name in deletions)]}, owner, validate_only)
     if errors:
         raise next(iter(errors.values()))
@@ -125,18 +124,28 @@ def alter_configs(
 def alter_many_configs(
     client: Client, changes: Mapping[Resource, Mapping[str, str | None]], *, validate_only: bool = False
 ) -> dict[Resource, RefusedError]:
-    """Changes the settings of topics or groups in few requests. The value None resets a setting.
+    """Changes the settings of many resources in few requests. The value None resets a setting.
 
     Returns the errors of the rejected resources.
     """
-    edits = [
-        (resource, [(name, DELETE if value is None else SET, value) for name, value in settings.items()])
-        for resource, settings in changes.items()
-    ]
+    by_owner: dict[int, list[tuple[Resource, list[tuple[str, int, str | None]]]]] = {}
+    for resource, settings in changes.items():
+        edits = [(name, DELETE if value is None else SET, value) for name, value in settings.items()]
+        by_owner.setdefault(_find_changer(client, resource), []).append((resource, edits))
     errors: dict[Resource, RefusedError] = {}
-    for start in range(0, len(edits), RESOURCES_PER_REQUEST):
-        errors |= _alter(client, dict(edits[start : start + RESOURCES_PER_REQUEST]), CONTROLLER, validate_only)
+
+    def alter_at(owner: int) -> None:
+        for start in range(0, len(by_owner[owner]), RESOURCES_PER_REQUEST):
+            batch = dict(by_owner[owner][start : start + RESOURCES_PER_REQUEST])
+            errors.update(_alter(client, batch, owner, validate_only))
+
+    client.map_by_key(alter_at, by_owner)
     return errors
+
+
+def _find_changer(client: Client, resource: Resource) -> int:
+    """Returns the node that changes a resource's settings. A controller does so even for a broker that is down."""
+    return CONTROLLER if client.of_controllers else _owner(resource, CONTROLLER)
 
 
 def _alter(

@@ -27,6 +27,7 @@ CLUSTER_DEFAULT: Final = -1
 """Stands for the cluster's default number of partitions or replicas."""
 PAGE_PARTITIONS: Final = 2000
 BATCH_RECORDS: Final = 1000
+DELETIONS_PER_REQUEST: Final = 200
 DEFAULT_PARTITIONS_ASSUMED: Final = 50
 CREATION_S: Final = 5.0
 """How long to wait for a topic to be auto-created."""
@@ -399,20 +400,33 @@ def add_partitions(
 
 
 def delete_topics(client: Client, names: Sequence[str]) -> None:
+    """Deletes topics. Raises the error of the first one that is rejected."""
+    for error in delete_many_topics(client, names).values():
+        raise error
+
+
+def delete_many_topics(client: Client, names: Sequence[str]) -> dict[str, RefusedError]:
+    """Deletes topics in batches, and returns the errors of the rejected ones, by topic name."""
     from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 
-    request = DeleteTopicsRequest(
-        topic_names=list(names),
-        timeout_ms=client.request_timeout_ms,
-    )
-    sender = _Sender(client)
+    refused: dict[str, RefusedError] = {}
 
-    def attempt() -> None:
-        for result in sender.ask(request, DeleteTopicsResponse, newest=5).responses:
-            if not (sender.has_lost_response and result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
-                check(result.error_code, result.error_message, "delete", topic=result.name)
+    def attempt(sender: _Sender, left: list[str]) -> None:
+        request = DeleteTopicsRequest(topic_names=list(left), timeout_ms=client.request_timeout_ms)
+        errors = {
+            each.name or "": RefusedError(each.error_code, each.error_message, "delete", topic=each.name)
+            for each in sender.ask(request, DeleteTopicsResponse, newest=5).responses
+            if each.error_code
+            and not (sender.has_lost_response and each.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        }
+        refused.update((name, error) for name, error in errors.items() if not error.is_retriable)
+        left[:] = [name for name, error in errors.items() if error.is_retriable]
+        if left:
+            raise errors[left[0]]
 
-    client.retry(attempt)
+    for start in range(0, len(names), DELETIONS_PER_REQUEST):
+        client.retry(partial(attempt, _Sender(client), list(names[start : start + DELETIONS_PER_REQUEST])))
+    return refused
 
 
 def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:

@@ -89,6 +89,7 @@ schema delete invoices-value
 schema copy --from http://localhost:8091 --dry-run
 config get topic orders
 config set topic orders retention.ms=86400000
+config set topic orders retention.ms=1h --dry-run
 config unset topic orders retention.ms
 config get broker 1
 config set broker 1 log.cleaner.threads=2

@@ -32,9 +32,7 @@ RETENTION_KEYS: Final = (POLICY, *LIMITS)
 DELETING_KEYS: Final = (*RETENTION_KEYS, *SWITCHES)
 """All topic settings that can delete records."""
 PAUSED: Final = "barnabas.retention.paused"
-"""The broker setting that suspends retention for all topics. Removing it can delete records, and so can removing the
-marker of an unfinished copy (`migration.py`).
-"""
+"""The broker setting that suspends retention for all topics. Removing it can delete records."""
 
 Values: TypeAlias = Mapping[str, ConfigValue]
 """A topic's effective settings, parsed or as texts. A value that is missing or None is unknown."""

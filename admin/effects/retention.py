@@ -34,7 +34,7 @@ LookUp = Callable[[Mapping[TopicPartition, int]], Mapping[TopicPartition, int]]
 
 def list_retention_rules(values: Values) -> list[Rule]:
     """Returns the limits by age and size that are in force with these settings."""
-    if DELETE not in parse_policies(values[POLICY]):
+    if DELETE not in parse_policies(values.get(POLICY)):
         return []
     limits = {Cause.AGE: values.get(RETENTION_MS, -1), Cause.SIZE: values.get(RETENTION_BYTES, -1)}
     return [Rule(cause, int(limit)) for cause, each in limits.items() if (limit := parse_limit(each)) < math.inf]

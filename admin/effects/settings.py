@@ -43,7 +43,6 @@ _Layers: TypeAlias = dict[tuple[str, int], str | None]
 """Values by key and ConfigSource."""
 
 _SEGMENT_BYTES: Final = "segment.bytes"
-_TOPIC_KEYS: Final = (*DELETING_KEYS, SOURCE_KEY)
 _BROKER_KEYS: Final = (*(each.name for key in DELETING_KEYS for each in TOPIC_SYNONYMS.get(key, ())), PAUSED)
 _NUMBERS: Final = {*LIMITS, *(each.name for key in LIMITS for each in TOPIC_SYNONYMS[key])}
 
@@ -101,7 +100,7 @@ def select_deleting(changes: Changes) -> Changes:
 
 def _select_edits(resource: Resource, values: Mapping[str, str | None]) -> Iterator[tuple[str, str | None]]:
     """Leaves out a limit that is not a number, because clusters reject it."""
-    for key in values.keys() & {TOPIC: _TOPIC_KEYS, BROKER: _BROKER_KEYS}.get(resource.type, ()):
+    for key in values.keys() & {TOPIC: DELETING_KEYS, BROKER: _BROKER_KEYS}.get(resource.type, ()):
         with suppress(ValueError):
             if key in _NUMBERS and values[key] is not None:
                 parse_limit(values[key])
@@ -149,7 +148,7 @@ class _Broker:
         found = describe_configs(
             self._client,
             [Resource(TOPIC, each.name) for each in topics],
-            keys=[*_TOPIC_KEYS, _SEGMENT_BYTES],
+            keys=[*DELETING_KEYS, SOURCE_KEY, _SEGMENT_BYTES],
             synonyms=True,
             to=self._id,
             skips_deleted=True,
@@ -166,6 +165,8 @@ class _Broker:
 
     def _apply(self, topic: Resource, entries: Collection[Entry]) -> _Transition:
         before = {POLICY: None} | {each.name: each.value for each in entries}
+        if before.pop(SOURCE_KEY, None):
+            return _Transition(before, before)  # An unfinished copy loses nothing, and its finish asks.
         edits = self._edits | self._list_edits(topic, ConfigSource.DYNAMIC_TOPIC)
         layers, edited = _list_layers(entries) | edits, {key for key, _ in edits}
         after = dict(before)
@@ -174,11 +175,7 @@ class _Broker:
                 # Apache Kafka leaves log.retention.hours and log.retention.minutes out of a topic's layers.
                 value = _resolve(key, layers)
                 after[key] = _resolve(key, self._own_layers | layers) if value is None else value
-        was_copy = bool(before.pop(SOURCE_KEY, None))
-        after.pop(SOURCE_KEY, None)
-        if edits.get((SOURCE_KEY, ConfigSource.DYNAMIC_TOPIC), was_copy):
-            return _Transition(before, before)  # An unfinished copy loses nothing, and its finish asks.
-        if was_copy or self._resumes:
+        if self._resumes:
             before[POLICY] = ",".join(parse_policies(before.get(POLICY)) - {DELETE})
         return _Transition(before, after)
 

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
-from admin.migration import activity
-from admin.migration.activity import Bounds, GroupState
-from admin.migration.cluster import Cluster
+from admin.effects.deletions import Loss, TopicDeletion, count_deletions
+from admin.effects.readers import Reader, Readers
+from admin.effects.retention import estimate_losses, list_retention_rules
+from admin.migration.activity import GroupState
 from admin.migration.migration import Migration
-from admin.migration.settings import RETENTION_BYTES, RETENTION_MS, TopicConfig
 from client.advice import command
-from client.offsets import UNKNOWN
 from client.tiered_storage import tiered_partitions
 from common.listing import some_of
+from config.retention import RETENTION_BYTES, RETENTION_MS
 from protocol.extensions.migration_call import CopyResult
 from protocol.ids import TopicPartition
 
@@ -29,48 +29,55 @@ def warn_of_retention(
     """
     configs = {each.name: migration.configs.get(each.name) or each.future_config for each in migration.copied}
     client, now_ms = migration.destination.client, migration.read_clock_ms()
-    bounds = {key: Bounds(each.start_offset, each.end_offset, each.end_offset) for key, each in copies.items()}
+    logs = {key: range(each.start_offset, each.end_offset) for key, each in copies.items()}
     sizes = {key: each.size_bytes for key, each in copies.items()}
     for key, each in tiered_partitions(client, client.retry(client.view).nodes).items():
         sizes[key] = max(sizes.get(key, 0), (each.remote_bytes or 0) + each.lag_bytes)
-    uncopied = {key: migration.bounds[key] for key in migration.partitions_of(migration.copied) if key not in copies}
-    kept_starts = _estimate_kept_starts(migration.destination, bounds, sizes, configs, now_ms)
-    kept_starts |= _estimate_kept_starts(migration.source, uncopied, source_sizes, configs, now_ms)
-    losses = activity.find_unread_losses(bounds | uncopied, kept_starts, groups)
-    for name, text in losses.items():
-        keep = command("topic", "alter", "-c", f"{RETENTION_MS}=-1", "-c", f"{RETENTION_BYTES}=-1", names=[name])
+    uncopied = {
+        key: range(migration.bounds[key].start, migration.bounds[key].end)
+        for key in migration.partitions_of(migration.copied)
+        if key not in copies
+    }
+    rules = {key: list_retention_rules(configs[key.topic].effective) for key in (*logs, *uncopied)}
+    losses = estimate_losses(rules, logs, sizes, migration.destination.list_offsets, now_ms)
+    losses += estimate_losses(rules, uncopied, source_sizes, migration.source.list_offsets, now_ms)
+    losing = _select_losing(losses, logs | uncopied, groups)
+    for topic in losing:
+        keep = command("topic", "alter", "-c", f"{RETENTION_MS}=-1", "-c", f"{RETENTION_BYTES}=-1", names=[topic.topic])
         migration.reporter.warn(
-            f"within minutes of the finish, retention may delete {text}. To keep them, run this before:\n  {keep}"
+            f"retention starts within minutes of the finish. {' '.join(topic.describe())} To keep them, run this "
+            f"before:\n  {keep}"
         )
+    kept_starts = {each.partition: each.end for each in sorted(losses, key=lambda each: each.end)}
     # Nothing is deleted here, because the operator may have chosen a longer retention on purpose.
     if purged := [
         f"{key} before offset {migration.bounds[key].start}"
-        for key, each in sorted(bounds.items())
-        if kept_starts.get(key, each.start) < min(migration.bounds[key].start, each.end)
+        for key, each in sorted(logs.items())
+        if kept_starts.get(key, each.start) < min(migration.bounds[key].start, each.stop)
     ]:
         migration.reporter.warn(
             f"the copies keep records that the source has deleted: {some_of(purged, 50)}. If they must not be read "
             "again, delete them after the finish with `barnabas topic trim`"
         )
-    return sorted(losses)
+    return sorted(each.topic for each in losing)
 
 
-def _estimate_kept_starts(
-    cluster: Cluster,
-    logs: Mapping[TopicPartition, Bounds],
-    sizes: Mapping[TopicPartition, int],
-    configs: Mapping[str, TopicConfig],
-    now_ms: int,
-) -> dict[TopicPartition, int]:
-    expiring = [key for key, each in logs.items() if each.start < each.end and "delete" in configs[key.topic].policies]
-    kept_ms = {key: int(configs[key.topic].effective[RETENTION_MS]) for key in expiring}
-    recent = cluster.list_offsets({key: now_ms - each for key, each in kept_ms.items() if 0 <= each < now_ms})
-    return {
-        key: activity.estimate_kept_start(
-            logs[key],
-            logs[key].stable_end if recent.get(key) == UNKNOWN else recent.get(key, 0),
-            sizes.get(key, 0),
-            int(configs[key.topic].effective.get(RETENTION_BYTES, -1)),
-        )
-        for key in expiring
-    }
+def _select_losing(
+    losses: Collection[Loss], logs: Mapping[TopicPartition, range], groups: Mapping[str, GroupState]
+) -> list[TopicDeletion]:
+    """Returns the topics that lose unread records. Without a group, a partition counts only if it loses everything.
+
+    The other losses need no question. Nearly every log has some expired records, which wait for the rest of their
+    segment at the source too.
+    """
+    readers = [
+        Reader(name, group.type, {key: each.offset for key, each in group.positions.items()})
+        for name, group in sorted(groups.items())
+    ]
+    read = {key.topic for each in readers for key in each.offsets}
+    emptied = {each.partition.topic for each in losses if each.end == logs[each.partition].stop} - read
+    return [
+        topic
+        for topic in count_deletions(losses, {}, Readers(readers)).topics
+        if topic.topic in emptied or any(each.records for each in topic.unread)
+    ]

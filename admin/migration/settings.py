@@ -15,11 +15,8 @@ from common.quantities import LONG_MAX
 from config.definition import ConfigError, format_value
 from config.keys import TOPIC_KEYS
 from config.migration import SOURCE_KEY
+from config.retention import COMPACT, POLICY, RETENTION_BYTES, RETENTION_MS, TOMBSTONE_MS, parse_policies
 
-POLICY: Final = "cleanup.policy"
-RETENTION_MS: Final = "retention.ms"
-RETENTION_BYTES: Final = "retention.bytes"
-TOMBSTONE_MS: Final = "delete.retention.ms"
 _TIMESTAMP_LIMITS: Final = ("message.timestamp.before.max.ms", "message.timestamp.after.max.ms")
 _OLD_TIMESTAMP_LIMIT: Final = "message.timestamp.difference.max.ms"
 _ALWAYS: Final = (POLICY, RETENTION_MS, RETENTION_BYTES, "max.message.bytes", "message.timestamp.type")
@@ -40,12 +37,8 @@ class TopicConfig(NamedTuple):
     own: Mapping[str, str]
 
     @property
-    def policies(self) -> set[str]:
-        return {each.strip() for each in self.effective.get(POLICY, "").split(",")}
-
-    @property
     def is_compacted(self) -> bool:
-        return "compact" in self.policies
+        return COMPACT in parse_policies(self.effective.get(POLICY))
 
 
 class ChosenSettings(NamedTuple):

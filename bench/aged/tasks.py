@@ -149,7 +149,7 @@ class Tasks:
         checkpoint = node.data / "cleaner-offset-checkpoint"
         before = _size_of(node.data, "table-0/*.log")
         with self._measure("compaction"):
-            node.commands.text("topic alter table -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0")
+            node.commands.text("topic alter table -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0 -y")
             self._wait(
                 lambda: checkpoint.exists() and f"table 0 {self._sizes.keys * 11 // 10}\n" in checkpoint.read_text()
             )
@@ -191,7 +191,7 @@ class Tasks:
             self._replay("archive", count, end_offset // 3)
 
     def _expire(self, topic: str, partitions: int, end_offset: int) -> None:
-        self._node.commands.text(f"topic alter {topic} -c retention.ms=1000")
+        self._node.commands.text(f"topic alter {topic} -c retention.ms=1000 -y")
         self._wait(lambda: self._node.list_offsets(topic, partitions, EARLIEST) == {end_offset})
 
     def _scrub_and_expire(self) -> None:

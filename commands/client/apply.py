@@ -54,6 +54,7 @@ def add_export(parser: argparse.ArgumentParser) -> None:
 
 def _run_apply(options: argparse.Namespace) -> int:
     from commands.cluster_file.declarations import read_declarations
+    from commands.cluster_file.deletions import list_rows, predict_changes
     from commands.cluster_file.plan import Applier
 
     if options.json_schema:
@@ -67,8 +68,12 @@ def _run_apply(options: argparse.Namespace) -> int:
         registry = stack.enter_context(open_registry(options, is_dry_run=options.dry_run)) if wanted.subjects else None
         applier = Applier(client, registry, wanted)
         plan = applier.plan(updates_passwords=options.update_passwords)
+        is_reviewed = not plan.problems and (options.dry_run or not options.yes)
+        deletions = predict_changes(client, plan.changes) if is_reviewed else None
         if plan.changes:
-            show((each._asdict() for each in plan.changes), _COLUMNS, form)
+            show(list_rows(plan.changes, deletions), _COLUMNS, form)
+        for sentence in deletions.describe() if deletions else ():
+            note(sentence, form)
         sys.stdout.flush()
         warn(*plan.warnings, *plan.skipped, *plan.undeclared)
         plan.warnings.clear()

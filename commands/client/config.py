@@ -6,19 +6,18 @@ import argparse
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from admin.ineffective_settings import check_group_settings, find_ineffective_changes
+from admin.ineffective_settings import check_group_settings
 from admin.settings import config_error_hints, known_keys, without_listener
-from admin.topic_changes import check_compaction
 from client.client import Client
-from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
+from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, describe_configs
 from client.name_matching import is_pattern, match_names, unknown_name_error
-from commands.arguments import add_action, add_actions, add_names, client_of, output_format
+from commands.arguments import add_action, add_actions, add_names, add_yes, client_of, output_format
 from commands.client.attempts import Attempts
+from commands.client.deletions import add_dry_run
 from commands.client.names import names_in
 from commands.client.settings import ENTRY_COLUMNS, entry_rows, key_value
 from commands.terminal.rows import Column, Row, show, warn
 from common.exits import OK
-from protocol.internal_topics import INTERNAL_TOPICS
 
 KINDS: Final = {
     "topic": ("TOPIC", "a topic, or a pattern such as 'order*'"),
@@ -56,6 +55,8 @@ def add(parser: argparse.ArgumentParser) -> None:
                 each.add_argument("keys", metavar="KEY", nargs="+", help="which")
             if verb != "get":
                 each.add_argument("--any-key", action="store_true", help="allow a key that Apache Kafka does not have")
+                add_yes(each)
+                add_dry_run(each)
 
 
 def _run_get(options: argparse.Namespace) -> int:
@@ -88,39 +89,28 @@ def _select_entries(entries: list[Entry], options: argparse.Namespace) -> list[E
 
 
 def _run_change(options: argparse.Namespace) -> int:
+    from commands.client.setting_changes import change_settings
+
     settings = dict(options.settings)
-    removed = options.keys
-    keys = [*settings, *removed]
+    values = {**settings, **dict.fromkeys(options.keys)}
     if not options.any_key:
-        _check_keys(options.kind, keys)
+        _check_keys(options.kind, values)
     attempts = Attempts()
     with client_of(options) as client:
-
-        def change(resource: Resource) -> list[Row]:
-            problems = find_ineffective_changes(client, options.kind, resource, settings, removed)
-            if options.kind == "topic":
-                problems += check_compaction(client, resource.name, settings)
-            with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
-                alter_configs(client, resource, settings, removed)
-            warn(*problems, *_risks_for_internal_topic(options.kind, resource.name, settings))
-            result = "set" if settings else "unset"
-            return [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
-
         resources = _resolve_resources(client, options.kind, options.name)
-        rows = attempts.run_each(client, change, resources, lambda each: each.name or options.kind)
-        if options.kind == "group" and rows:
+        changed = change_settings(client, options, attempts, options.kind, resources, values)
+        if options.kind == "group" and changed:
             warn(*check_group_settings(client, settings))
-    named = () if options.kind == "cluster" else (Column("name", options.kind),)
-    show(rows, (*named, Column("key", "setting"), Column("result")), output_format(options))
+    if not options.dry_run:
+        result = "set" if settings else "unset"
+        rows = (
+            {"kind": options.kind, "name": each.name, "key": key, "result": result}
+            for each in changed
+            for key in values
+        )
+        named = () if options.kind == "cluster" else (Column("name", options.kind),)
+        show(rows, (*named, Column("key", "setting"), Column("result")), output_format(options))
     return attempts.code
-
-
-def _risks_for_internal_topic(kind: str, name: str, settings: dict[str, str]) -> Iterator[str]:
-    topic = INTERNAL_TOPICS.get(name) if kind == "topic" else None
-    for key, value in settings.items():
-        is_limit = key in ("retention.ms", "retention.bytes") and value.strip() != "-1"
-        if topic is not None and (is_limit or (key == "cleanup.policy" and "delete" in value)):
-            yield f"{name} is the internal topic of {topic.users}, and {key} may delete its records. {topic.loss}"
 
 
 def _check_keys(kind: str, keys: Iterable[str]) -> None:

@@ -6,10 +6,10 @@ import argparse
 from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from admin.protection import list_protected, refuse_protected
+from admin.protection import list_protected
 from admin.settings import config_error_hints
 from client.client import Client
-from client.errors import ClientError, RefusedError
+from client.errors import RefusedError
 from client.name_matching import is_pattern, match_names
 from client.topics import (
     CLUSTER_DEFAULT,
@@ -19,24 +19,23 @@ from client.topics import (
     add_partitions,
     all_topics,
     create_topic,
-    delete_topics,
     describe_topics,
     topic_names,
 )
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
+from commands.client.deletions import add_dry_run
 from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
-from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, Row, note, show, show_details, warn
+from commands.terminal.rows import Column, Row, show, show_details, warn
 from common.exits import OK
 from common.listing import some_of
-from common.quantities import count_text, parse_timestamp, pluralize, size_text
+from common.quantities import count_text, size_text
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
 
 if TYPE_CHECKING:
     from client.configs import Entry
-from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
+from protocol.internal_topics import COORDINATOR_TOPICS
 
 _NAMES = "a name, or a pattern such as 'order*'"
 
@@ -62,7 +61,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     add_settings(create)
     create.add_argument("--if-not-exists", action="store_true", help="succeed if the topic exists")
 
-    alter = add_action(actions, "alter", _run_alter, "change the settings of topics, or add partitions")
+    alter = add_action(actions, "alter", _run_alter, "change the settings of topics, or add partitions", asks=True)
     add_names(alter, "topic", _NAMES, count="+")
     add_settings(alter)
     alter.add_argument("--unset", metavar="KEY", action="append", default=[], help="reset to the default")
@@ -91,6 +90,8 @@ def add(parser: argparse.ArgumentParser) -> None:
     trim.add_argument(
         "-p", "--partition", type=int, action="append", metavar="N", help="only of this partition (repeatable)"
     )
+    for each in (alter, delete, trim):
+        add_dry_run(each)
 
     protect = add_action(actions, "protect", _run_protect, "stop all clients from deleting topics or their records")
     add_names(protect, "topic", _NAMES, count="+")
@@ -279,33 +280,33 @@ def _run_create(options: argparse.Namespace) -> int:
 
 
 def _run_alter(options: argparse.Namespace) -> int:
-    from admin.ineffective_settings import find_ineffective_changes
-    from admin.topic_changes import check_added_partitions, check_compaction
-    from client.configs import TOPIC, Resource, alter_configs
+    from admin.topic_changes import check_added_partitions
+    from client.configs import TOPIC, Resource
+    from commands.client.setting_changes import change_settings
 
     settings = dict(options.settings)
     if not (settings or options.unset or options.partitions is not None):
         usage_error(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
+    if both := settings.keys() & options.unset:
+        usage_error(options, f"{some_of(sorted(both))} cannot be both set and unset")
     attempts = Attempts()
     with client_of(options) as client:
         names = _find_topics(client, options.names)
         at_risk = check_added_partitions(client, _list_new_partitions(client, names, options.partitions))
+        if values := {**settings, **dict.fromkeys(options.unset)}:
+            resources = [Resource(TOPIC, name) for name in names]
+            names = [each.name for each in change_settings(client, options, attempts, "topic", resources, values)]
 
-        def alter(name: str) -> list[Row]:
-            if settings or options.unset:
-                resource = Resource(TOPIC, name)
-                problems = find_ineffective_changes(client, "topic", resource, settings, options.unset)
-                problems += check_compaction(client, name, settings)
-                with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
-                    alter_configs(client, resource, settings, options.unset)
-                warn(*problems)
-            if options.partitions is not None:
-                warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))
-                add_partitions(client, {name: options.partitions})
-            return [{"topic": name, "result": "changed"}]
+        def grow(name: str) -> list[str]:
+            warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))
+            add_partitions(client, {name: options.partitions}, validate_only=options.dry_run)
+            return [name]
 
-        rows = attempts.run_each(client, alter, names)
-    show(rows, (Column("topic"), Column("result")), output_format(options))
+        if options.partitions is not None:
+            names = attempts.run_each(client, grow, names)
+    if not options.dry_run:
+        rows = ({"topic": name, "result": "changed"} for name in names)
+        show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
 
@@ -318,147 +319,18 @@ def _list_new_partitions(client: Client, names: Collection[str], count: int | No
 
 
 def _run_delete(options: argparse.Namespace) -> int:
-    attempts = Attempts()
+    from commands.client.topic_delete import delete
+
     with client_of(options) as client:
-        names = _find_topics(client, options.names, if_exists=options.if_exists)
-        refuse_protected(client, names, "deleted")
-        _warn_of_internal(names)
-        if names and not options.yes:
-            confirm(
-                f"Delete {describe_names(names, 'topic')} with {_record_count_text(client, names)}?", is_agreed=False
-            )
-
-        def delete(name: str) -> list[Row]:
-            delete_topics(client, [name])
-            return [{"topic": name, "result": "deleted"}]
-
-        rows = attempts.run_each(client, delete, names)
-    show(rows, (Column("topic"), Column("result")), output_format(options))
-    if not names:
-        note("Nothing was deleted: there is no such topic.", output_format(options))
-    return attempts.code
-
-
-def _warn_of_internal(names: Sequence[str]) -> None:
-    for name in names:
-        if topic := INTERNAL_TOPICS.get(name):
-            warn(f"{name} is the internal topic of {topic.users}. {topic.loss}")
-
-
-def _record_count_text(client: Client, names: Sequence[str]) -> str:
-    """Returns the total number of records in the topics, as a text such as `120 records`.
-
-    The number is computed from offsets, so it is too high for compacted topics.
-    """
-    from client.offsets import leaders, list_offsets
-    from protocol.constants import EARLIEST, LATEST
-
-    partitions = leaders(client, names)
-    first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
-    end = list_offsets(client, dict.fromkeys(partitions, LATEST))
-    count = sum(end[each].offset - first[each].offset for each in end if each in first)
-    unknown = len(partitions) - len(end)
-    more = f", and those of {pluralize(unknown, 'partition')} without a leader" if unknown else ""
-    return f"{pluralize(count, 'record')}{more}"
-
-
-END = "end"
-_TRIM_COLUMNS = (
-    Column("topic"),
-    Column("partition", is_number=True),
-    Column("deleted", "records deleted", is_number=True),
-    Column("start_offset", is_number=True),
-)
+        return delete(client, _find_topics(client, options.names, if_exists=options.if_exists), options)
 
 
 def _run_trim(options: argparse.Namespace) -> int:
-    from admin.offsets import CANNOT_TRIM_COMPACTED
-    from client.offsets import list_offsets
-    from client.records import delete_records
-    from protocol.constants import EARLIEST, LATEST
+    from commands.client.topic_delete import parse_before, trim
 
-    before = _parse_before(options)
-    attempts = Attempts()
+    before = parse_before(options)
     with client_of(options) as client:
-        names = _find_topics(client, options.names)
-        refuse_protected(client, names, "trimmed")
-        partitions = _partitions_to_trim(client, names, options.partition)
-        first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
-        ends = list_offsets(client, dict.fromkeys(partitions, LATEST))
-        leaderless = sorted(set(partitions) - set(ends))
-        if leaderless:
-            raise ClientError(
-                f"{describe_names(list(map(str, leaderless)), 'partition')} without a leader: nothing was deleted"
-            )
-        targets = _new_start_offsets(client, before, {partition: end.offset for partition, end in ends.items()})
-        wanted = {each: offset for each, offset in targets.items() if offset > first[each].offset}
-        count = sum(offset - first[each].offset for each, offset in wanted.items())
-        if wanted:
-            _warn_of_internal(names)
-            confirm(f"Delete {pluralize(count, 'record')} of {describe_names(names, 'topic')}?", options.yes)
-        begins, refused = delete_records(client, wanted) if wanted else ({}, {})
-    for partition, error in refused.items():
-        is_compacted = error.code == ErrorCode.POLICY_VIOLATION
-        attempts.fail(str(partition), RefusedError(error.code, CANNOT_TRIM_COMPACTED) if is_compacted else error)
-    rows = [
-        {
-            "topic": each.topic,
-            "partition": each.partition,
-            "deleted": max(begins.get(each, 0) - first[each].offset, 0),
-            "start_offset": begins.get(each, first[each].offset),
-        }
-        for each in partitions
-        if each not in refused
-    ]
-    show(rows, _TRIM_COLUMNS, output_format(options))
-    return attempts.code
-
-
-class _Timestamp(int):
-    """A timestamp in milliseconds since 1970. The class distinguishes timestamps from offsets, which are plain ints."""
-
-
-def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
-    """Returns the offset or timestamp before which records are to be deleted, or None to delete all records."""
-    text: str = options.before.strip()
-    if text == END:
-        return None
-    if text.isascii() and text.isdecimal():
-        return int(text)
-    try:
-        return _Timestamp(parse_timestamp(text))
-    except argparse.ArgumentTypeError as error:
-        usage_error(options, f"--before: {error}; or as an offset, or '{END}'")
-
-
-def _partitions_to_trim(
-    client: Client, names: Collection[str], numbers: Collection[int] | None
-) -> list[TopicPartition]:
-    from client.offsets import leaders
-
-    there = leaders(client, names)
-    if numbers is None:
-        return sorted(there)
-    wanted = [TopicPartition(name, number) for name in names for number in sorted(set(numbers))]
-    for partition in wanted:
-        if partition not in there:
-            count = sum(each.topic == partition.topic for each in there)
-            raise ClientError(f"{partition.topic} has no partition {partition.partition}: they are 0 to {count - 1}")
-    return wanted
-
-
-def _new_start_offsets(
-    client: Client, before: int | _Timestamp | None, ends: dict[TopicPartition, int]
-) -> dict[TopicPartition, int]:
-    from client.offsets import UNKNOWN, list_offsets
-
-    if before is None:
-        return ends
-    if isinstance(before, _Timestamp):
-        found = list_offsets(client, dict.fromkeys(ends, int(before)))
-        # If no record is that recent, all are deleted.
-        return {each: ends[each] if found[each].offset == UNKNOWN else found[each].offset for each in found}
-    return {each: min(before, end) for each, end in ends.items()}
+        return trim(client, _find_topics(client, options.names), before, options)
 
 
 def _run_protect(options: argparse.Namespace) -> int:

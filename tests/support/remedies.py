@@ -3,7 +3,7 @@
 import re
 import shlex
 
-ASKING = ("acl remove", "group delete-offsets", "group seek", "group replay")
+ASKING = ("acl remove", "config set", "config unset", "group delete-offsets", "group seek", "group replay")
 
 
 def list_commands(remedy, choice=""):
@@ -31,4 +31,4 @@ def copy_printed(output, choice=""):
     """Returns a script with the commands below the first advice that contains `choice`. It confirms their questions."""
     commands = next((lines for advice, lines in read_printed(output).items() if choice in advice), None)
     assert commands, output
-    return re.sub(r"cluster (decommission|unregister)", r"\g<0> --yes", "\n".join(commands))
+    return re.sub(r"cluster (decommission|unregister)|config (un)?set \w+", r"\g<0> --yes", "\n".join(commands))

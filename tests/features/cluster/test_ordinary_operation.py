@@ -76,5 +76,5 @@ def test_an_old_key_expires_although_its_topic_is_compacted_all_the_time(tmp_pat
             return [each.value for each in read_all(node.bootstrap, "t", 1)]
 
         wait_until(lambda: values() == [b"old", b"busy", b"busy"], "it is compacted")
-        commands.text(f"config set topic t retention.ms={50 * hour_ms}")
+        commands.text(f"config set topic t retention.ms={50 * hour_ms} -y")
         wait_until(lambda: values() == [b"busy", b"busy"], "the old key has expired")

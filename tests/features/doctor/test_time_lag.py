@@ -118,7 +118,7 @@ def test_a_stuck_group_in_every_command(cluster, run, join):
     assert "Nothing else is wrong" in run(f"{doctor} --table")
     assert run(f"{doctor} --table").splitlines()[-1].startswith("Applications have ")
     assert "group-near-retention" not in run(doctor)
-    run("config set topic orders retention.ms=1000")
+    run("config set topic orders retention.ms=1000 -y")
     wait_until(lambda: '"kind": "group-near-retention", "severity": "note"' in run(doctor))
     assert "group orders" not in run(f"{doctor} --ignore group:orders")
     commit(consumer, "orders", 1)
@@ -165,7 +165,7 @@ def test_the_console_the_metrics_a_restart_and_acls(tmp_path):
     with running_node(tmp_path, settings) as node:
         commands = Commands(node.bootstrap)
         commands.text("topic create orders other -p 2")
-        commands.text("config set topic orders internal.segment.bytes=2000 retention.bytes=10000")
+        commands.text("config set topic orders internal.segment.bytes=2000 retention.bytes=10000 -y")
         for group, topic in (("shop", "orders"), ("secret", "other"), ("open", "other")):
             commands.text(f"group seek {group} -t {topic} --to 0 -y")
         await_wait(0)

@@ -68,7 +68,7 @@ def test_from_a_backup_without_settings_to_three_nodes(nodes, tmp_path):
     check_hold(first, second, third)
     check_weak_topics(first, second)
 
-    first.run("config", "set", "broker", 2, "log.retention.ms=1h")
+    first.run("config", "set", "broker", 2, "log.retention.ms=1h", "-y")
     differs = poll(lambda: read_findings(first).get("retention-differs"), bool)
     assert differs["severity"] == "warning" and "3600000" in differs["text"]
 
@@ -87,7 +87,7 @@ def check_hold(first, *others):
     poll(lambda: first.read_values("own"), lambda values: not values)
     assert first.read_values("held") == ["old"]
     assert "retention-held" in read_watcher_message(others[0])
-    first.run("config", "set", "cluster", "log.retention.ms=7d")
+    first.run("config", "set", "cluster", "log.retention.ms=7d", "-y")
     poll(lambda: first.read_values("held"), lambda values: not values)
     poll(lambda: read_findings(first), lambda found: "retention-held" not in found)
 

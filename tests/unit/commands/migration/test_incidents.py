@@ -59,7 +59,9 @@ def test_nothing_but_the_command_changes_an_unfinished_copy(cluster):
 
         await asyncio.sleep(120)
         cluster.assert_copied("orders")
-        warning = "retention may delete records of orders that group billing has not read"
+        (effect,) = await cluster.command("config", "set", "topic", "orders", "retention.ms=1", "--dry-run")
+        assert not effect["needs_confirmation"], "a copy loses nothing before its finish"
+        warning = "records of orders that are older than 50 seconds. billing has not read"
         assert warning in (await cluster.succeed("--dry-run")).stderr
         errors = await cluster.fail("--finish")
         assert warning in errors and "confirm with --yes" in errors and SOURCE_KEY in cluster.settings_of("orders")
