@@ -86,8 +86,10 @@ def read_defaults(client: Client, brokers: Collection[int]) -> dict[str, str]:
 def read_inherited(client: Client, names: Collection[str], brokers: Collection[int]) -> dict[str, dict[str, str]]:
     """Returns the settings that each topic inherits now, and must store once it is protected.
 
-    The topics are asked, because a broker replaces a default that it cannot use by one that keeps everything.
+    Raises ClientError if `read_defaults` does. The values are those of the topics, because a broker replaces a default
+    that it cannot use by one that keeps everything.
     """
+    read_defaults(client, brokers)
     resources = [Resource(TOPIC, name) for name in names]
 
     def read(broker: int) -> dict[str, dict[str, str]]:

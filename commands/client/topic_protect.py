@@ -18,7 +18,6 @@ _COLUMNS = (Column("topic"), Column("result"))
 
 def protect(client: Client, names: Sequence[str], options: argparse.Namespace) -> int:
     brokers = protection.require_all_brokers(client)
-    protection.read_defaults(client, brokers)
     inherited = protection.read_inherited(client, names, brokers)
     attempts = Attempts()
     done = _report_errors(names, protection.protect_topics(client, inherited), attempts)

@@ -57,7 +57,6 @@ def _validate(client: Client, names: Sequence[str], running_brokers: Sequence[in
 
 def _protect(client: Client, names: Sequence[str], running_brokers: Sequence[int] | None) -> None:
     brokers = _list_brokers(client, names, running_brokers)
-    protection.read_defaults(client, brokers)
     for name, error in protection.protect_topics(client, protection.read_inherited(client, names, brokers)).items():
         raise RefusedError(error.code, f"topic {name}: {error}")
     protection.await_protection(client, names, brokers, is_protected=True)

@@ -25,6 +25,7 @@ for one item, one may be enough: `Create` on the cluster replaces `Create` on th
 
 ACLs for `Read`, `Write`, `Delete` or `Alter` include `Describe`; those for `AlterConfigs` include `DescribeConfigs`.
 Naming a group's dead letter topic also needs `Write` on that topic.
+[Protecting a topic](../run/protect.md), or ending that, also needs `Alter` on the cluster.
 """
 
 

@@ -272,6 +272,22 @@ def test_a_topic_that_0_9_0_finished_while_it_was_empty_is_not_adopted(cluster):
     cluster.run(test)
 
 
+def test_a_protected_topic_becomes_no_copy_and_a_copy_is_protected_only_after_its_finish(cluster):
+    async def test():
+        (log,) = cluster.source.add("orders")
+        fill(cluster, log, 1)
+        await cluster.command("topic", "create", "orders")
+        await cluster.command("topic", "protect", "orders")
+        assert "topic unprotect orders" in await cluster.fail()
+        await cluster.command("topic", "unprotect", "orders")
+        await cluster.succeed()
+        assert "unfinished copy" in (await run_command(cluster, "topic", "protect", "orders")).stderr
+        await cluster.succeed("--finish", "--force")
+        await cluster.command("topic", "protect", "orders")
+
+    cluster.run(test)
+
+
 def test_the_finish_removes_all_markers_in_one_change_of_the_metadata(cluster):
     """Each change copies a part of the image, so a request for each topic would take quadratic time."""
 
