@@ -235,8 +235,9 @@ def _check_empty(name: str, source: TopicFacts, existing: TopicFacts, settings: 
             f"change their partitions. To copy it, {remedy}"
         )
     if existing.config is not None and PROTECTED in existing.config.own:
-        unprotect = command("topic", "unprotect", names=[name])
-        return f"it is protected here, and a copy cannot be. Protect it after the finish, and now run:\n  {unprotect}"
+        # Unprotecting is not enough: the retention that the topic has stored would override the source's.
+        lines = "".join(f"\n  {command('topic', each, names=[name])}" for each in ("unprotect", "delete"))
+        return f"it is protected here, which a copy can be only after its finish. Delete the empty topic:{lines}"
     # A copy sets all of these, even to their defaults. That is the only trace of a finish by 0.9.0.
     if settings is not None and existing.config is not None and settings.values.keys() <= existing.config.own.keys():
         return (

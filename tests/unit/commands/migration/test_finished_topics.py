@@ -280,6 +280,7 @@ def test_a_protected_topic_becomes_no_copy_and_a_copy_is_protected_only_after_it
         await cluster.command("topic", "protect", "orders")
         assert "topic unprotect orders" in await cluster.fail()
         await cluster.command("topic", "unprotect", "orders")
+        await cluster.command("topic", "delete", "orders", "--yes")
         await cluster.succeed()
         assert "unfinished copy" in (await run_command(cluster, "topic", "protect", "orders")).stderr
         await cluster.succeed("--finish", "--force")
