@@ -42,7 +42,7 @@ import msgspec
 
 from broker.environment.environment import Environment
 from broker.metadata.delta import MetadataDelta
-from broker.metadata.image import MetadataImage
+from broker.metadata.image import ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import BrokerRegistration
 from broker.replication.directories.flusher import sync_replicas
@@ -284,8 +284,11 @@ class RunStateFile:
         method must run after the metadata publisher that updates the replicas.
         """
         changed = () if delta.topics_delta is None else delta.topics_delta.changed.values()
-        names = ("", *(topic.name for topic in changed))
-        if delta.configs_delta is None and all(self._is_synced(each) == (each in self._written) for each in names):
+        configured = () if delta.configs_delta is None else delta.configs_delta.changes
+        names = ("", *(each.name for each in (*changed, *configured)))
+        # Only new defaults can concern topics that are not named. A running update may be about to replace `_written`.
+        needs_scan = any(each.type == ConfigResourceType.BROKER or self._task is not None for each in configured)
+        if not needs_scan and all(self._is_synced(each) == (each in self._written) for each in names):
             return
         self._is_due = True
         if self._task is None and self._broker_epoch is not None:

@@ -111,6 +111,24 @@ async def test_the_proof_of_synced_topics_outlasts_a_second_power_failure(cluste
     assert not await topics_with_loss(cluster)
 
 
+@on_cluster(1)
+async def test_a_changed_setting_of_one_topic_does_not_scan_the_others(cluster):
+    run_state = cluster.nodes[1].node.broker.run_state
+    with patch.object(run_state, "_is_synced", wraps=run_state._is_synced) as is_synced:
+        await cluster.set({"retention.ms": "1000000000"})
+        await asyncio.sleep(1)
+    assert {call.args[0] for call in is_synced.call_args_list} == {"", TOPIC}
+
+
+@on_cluster(1, DURABLE)
+async def test_a_topic_that_stops_syncing_leaves_the_proof(cluster):
+    await cluster.set({"flush.messages": "1000"})
+    await asyncio.sleep(1)
+    await cluster.write([b"lost"])
+    await cluster.crash()
+    assert await topics_with_loss(cluster) == {TOPIC}
+
+
 @on_cluster(1, {"replica.high.watermark.checkpoint.interval.ms": "3600000"})
 async def test_a_killed_start_hides_no_records_that_it_has_cut_off(cluster):
     await end_run(cluster, is_clean=False)
