@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 import sys
+import unicodedata
 from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -30,6 +31,8 @@ VALUES_MAX: Final = 2_000_000
 STANDARD_INPUT: Final = "-"
 _NULLS: Final = ("", "~", "null", "Null", "NULL")
 _VARIABLE: Final = re.compile(r"\$\{[A-Za-z_]\w*[^}]*\}")
+_FALSE_SPACE: Final = re.compile(r"[^\S\x00-\x7f]|[\u200b\u2060]")
+"""Matches a character that looks like a space, or like nothing, but is text for YAML. Web pages have them."""
 NOT_EXPANDED: Final = "variables such as ${NAME} are not expanded"
 COMMA_HINT: Final = "inside {...} a comma ends the value, so put quotes around a value with commas"
 
@@ -101,14 +104,18 @@ def read_document(file: str) -> Value:
 
 def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Value:
     """Parses YAML text. `file` is the name shown in error messages. Raises FileError if the text is invalid."""
+    spaces = _find_false_spaces(text)
     try:
-        return _Composer(text, file, is_ascii_only).document()
+        return _Composer(text, file, is_ascii_only, spaces).document()
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line if error.problem_mark else 0
         written = "".join(text.splitlines()[line : line + 1])
         has_tab = "\t" in written
         problem = "YAML allows no tab here: use spaces" if has_tab else f"this is not valid YAML: {error.problem}"
-        raise Value("", f"{file}:{line + 1}", hint=_variable_hint(written)).error(problem) from None
+        # The parser may notice the consequence only some lines later.
+        earlier = [hint for number, hint in spaces.items() if number <= line]
+        hint = _variable_hint(written) or "".join(earlier[-1:])
+        raise Value("", f"{file}:{line + 1}", hint=hint).error(problem) from None
     except yaml.reader.ReaderError:
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start() if found else 0)
@@ -135,11 +142,23 @@ def _variable_hint(text: str) -> str:
     return NOT_EXPANDED if _VARIABLE.search(text) else ""
 
 
+def _find_false_spaces(text: str) -> dict[int, str]:
+    """Returns a hint for each line that has such a character. The keys count from 0, as the parser's lines do."""
+    found = enumerate(map(_FALSE_SPACE.search, () if text.isascii() else text.splitlines()))
+    return {
+        number: f"line {number + 1} has the character U+{ord(each[0]):04X}, {unicodedata.name(each[0]).lower()}; "
+        "YAML needs ordinary spaces"
+        for number, each in found
+        if each
+    }
+
+
 class _Composer:
-    def __init__(self, text: str, file: str, is_ascii_only: bool) -> None:
+    def __init__(self, text: str, file: str, is_ascii_only: bool, false_spaces: dict[int, str]) -> None:
         self._events: Iterator[Any] = yaml.parse(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader))
         self._file = file
         self._is_ascii_only = is_ascii_only
+        self._false_spaces = false_spaces
         self._anchors: dict[str, Value] = {}
         self._count = 0
 
@@ -167,7 +186,7 @@ class _Composer:
         if isinstance(event, yaml.ScalarEvent):
             if self._is_ascii_only and not event.value.isascii():
                 raise FileError(f"{place}: this is not UTF-8 text; save the file as UTF-8")
-            value = Value(event.value, place, not event.style, hint=_variable_hint(event.value))
+            value = Value(event.value, place, not event.style, hint=self._hint_for(event))
         else:
             children = list(self._children(depth + 1))
             content = children if isinstance(event, yaml.SequenceStartEvent) else _mapping(children, event.flow_style)
@@ -175,6 +194,10 @@ class _Composer:
         if event.anchor is not None:
             self._anchors[event.anchor] = value
         return value
+
+    def _hint_for(self, scalar: Any) -> str:
+        lines = range(scalar.start_mark.line, scalar.end_mark.line + 1) if self._false_spaces else ()
+        return _variable_hint(scalar.value) or next(filter(None, map(self._false_spaces.get, lines)), "")
 
     def _children(self, depth: int) -> Iterator[Value]:
         while not isinstance(event := next(self._events), yaml.CollectionEndEvent):
