@@ -12,7 +12,7 @@ HELP_WIDTH: Final = 78
 
 GROUPS: Final = {
     "everyday work": ("serve", "topic", "produce", "consume", "group", "sql", "schema", "console"),
-    "finding problems": ("doctor", "top", "explain", "txn", "bundle"),
+    "finding problems": ("doctor", "top", "explain", "txn", "bundle", "monitoring"),
     "settings and access": ("config", "user", "acl", "quota", "apply", "export", "profile"),
     "running a production cluster": (
         "init",

@@ -20,6 +20,7 @@ consume orders -e
 version
 random-uuid
 completion bash
+monitoring alerts > alerts.yml
 properties --override num.partitions=6
 init host1.example --backup file:///mnt/backup --webhook-file slack.url
 init host1.example --adopt data

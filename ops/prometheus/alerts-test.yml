@@ -20,6 +20,7 @@ tests:
       - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="barnabas", instance="n1"}', values: "0x20 1x20"}
       - {series: 'barnabas_log_directory_size_bytes{job="barnabas", instance="n1", logDirectory="/data"}', values: "100x40"}
       - {series: 'barnabas_log_directory_available_bytes{job="barnabas", instance="n1", logDirectory="/data"}', values: "50x20 10x20"}
+      - {series: 'barnabas_build_info{job="barnabas", instance="n1"}', values: "1x40"}
       - {series: 'process_max_fds{job="barnabas", instance="n1"}', values: "1000x40"}
       - {series: 'process_open_fds{job="barnabas", instance="n1"}', values: "100x20 900x20"}
       - {series: 'barnabas_event_loop_lag_seconds_bucket{job="barnabas", instance="n1", le="0.01"}', values: "0+240x20 4800x20"}
@@ -276,6 +277,27 @@ tests:
           - {labels: '{alertname="OfflinePartitions", cluster="a"}', value: 1}
           - {labels: '{alertname="UncleanLeaderElection", cluster="a"}', value: 1}
           - {labels: '{alertname="TooLargeConsumerGroupLag", cluster="a"}', value: 1}
+
+  - name: "a job of another name has its alerts, and other programs have none"
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_build_info{job="events", instance="n1"}', values: "1x20"}
+      - {series: 'up{job="events", instance="n1"}', values: "1x20"}
+      - {series: 'up{job="events", instance="never reached"}', values: "0x20"}
+      - {series: 'process_max_fds{job="events", instance="n1"}', values: "1000x20"}
+      - {series: 'process_open_fds{job="events", instance="n1"}', values: "900x20"}
+      - {series: 'barnabas_build_info{job="single", instance="n2"}', values: "1x2 stale"}
+      - {series: 'up{job="single", instance="n2"}', values: "1x2 0x18"}
+      - {series: 'up{job="postgres", instance="db"}', values: "1x2 0x18"}
+      - {series: 'process_max_fds{job="web", instance="n1"}', values: "1000x20"}
+      - {series: 'process_open_fds{job="web", instance="n1"}', values: "900x20"}
+    promql_expr_test:
+      - expr: count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ScrapeProblem", job="events", instance="never reached"}', value: 1}
+          - {labels: '{alertname="OpenFilesNearLimit", job="events", instance="n1"}', value: 1}
+          - {labels: '{alertname="ScrapeProblem", job="single", instance="n2"}', value: 1}
 
   - name: "a new topic, the registry's topic and a leader that has moved are no silence"
     interval: 1m

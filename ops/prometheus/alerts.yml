@@ -7,7 +7,10 @@ groups:
   - name: kafka
     rules:
       - alert: ScrapeProblem
-        expr: up{job="barnabas"} == 0
+        # A node that is down has no metrics. So its job is recognized by earlier ones, by this alert, or by its name.
+        expr: >-
+          up == 0 and on (job)
+          (last_over_time(barnabas_build_info[7d]) or ALERTS{alertname="ScrapeProblem"} or up{job="barnabas"})
         for: 3m
         labels: {severity: major}
         annotations:
@@ -77,7 +80,7 @@ groups:
           summary: "{{ $labels.instance }} is running out of disk space"
           description: "{{ $value | humanizePercentage }} of the disk of {{ $labels.logDirectory }} are free."
       - alert: OpenFilesNearLimit
-        expr: process_open_fds{job="barnabas"} / process_max_fds{job="barnabas"} > 0.8
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) barnabas_build_info
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -151,7 +151,7 @@ def test_files_that_the_dockerfile_copies_are_in_the_build_context() -> None:
 def test_the_wheel_can_be_built_from_the_build_context() -> None:
     pyproject = (ROOT / "pyproject.toml").read_text()
     sent = [line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
-    for source in ("barnabas", *re.findall(r'^"(\w+)" = "barnabas/_app/\w+"$', pyproject, re.MULTILINE)):
+    for source in ("barnabas", *re.findall(r'^"(.+)" = "barnabas/_app/.+"$', pyproject, re.MULTILINE)):
         assert source in sent
     for name in ("pyproject.toml", "README.md", "LICENSE", "NOTICE", "hatch_build.py", "ops/build_native.py"):
         assert any(fnmatch.fnmatch(name, pattern) for pattern in sent), name

@@ -14,6 +14,7 @@ import pytest
 from packaging.requirements import Requirement
 
 from barnabas.__main__ import PACKAGES as APP_PACKAGES
+from commands.node.monitoring import FILES
 from tests.packaging.programs import ROOT, run
 
 pytestmark = pytest.mark.extended
@@ -119,7 +120,13 @@ def test_setup_compiles_every_package_of_the_wheel() -> None:
     """A checkout must start as fast as an installed wheel."""
     wheel_table = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"]["targets"]["wheel"]
     compiled = re.findall(r"^PACKAGES := (.*)$", (ROOT / "Makefile").read_text(), re.MULTILINE)
-    assert [set(names.split()) for names in compiled] == [{*wheel_table["packages"], *wheel_table["force-include"]}]
+    packages = {*wheel_table["packages"], *(name for name in wheel_table["force-include"] if (ROOT / name).is_dir())}
+    assert [set(names.split()) for names in compiled] == [packages]
+
+
+def test_an_installation_prints_the_alerts_and_the_dashboard(environment: Path) -> None:
+    for name, file in FILES.items():
+        assert run(environment / "bin" / "barnabas", "monitoring", name) == (ROOT / file).read_text()
 
 
 IN_TESTS_OF_OTHERS = """\
