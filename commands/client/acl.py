@@ -116,8 +116,8 @@ def _run_remove(options: argparse.Namespace) -> int:
 _COLUMNS: Final = (
     Column("permission"),
     Column("principal", "who"),
-    Column("operation", "may"),
-    Column("kind", "of"),
+    Column("operation"),
+    Column("kind", "resource"),
     Column("name"),
     Column("host", "from", is_message=True),
 )

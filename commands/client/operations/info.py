@@ -23,7 +23,7 @@ _BROKERS = (
     Column("address"),
     Column("rack", drop_order=2),
     Column("is_fenced", "fenced"),
-    Column("release", "up to", drop_order=1),
+    Column("release", "newest supported", drop_order=1),
 )
 _QUORUM = (
     Column("node", is_number=True),
