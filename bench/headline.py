@@ -12,9 +12,7 @@ from bench.fleet import figures as fleet
 from bench.fleet.page import DATA as FLEET_DATA
 from bench.fleet.page import by_server
 from bench.generated_rows import GENERATED_ROWS
-from bench.operations.page import DATA as OPERATIONS_DATA
-from bench.operations.page import compare_with_kafka
-from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
+from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
@@ -23,8 +21,6 @@ from bench.tool_rows import READ_RATE, TOOL_ROWS, WRITE_RATE
 
 _README = Path("README.md")
 _WITH_OWN_TABLE = (*TOOL_ROWS, *GENERATED_ROWS)
-_RESTARTS = "restarts"
-_CRASH = "start after a crash, with 4,000 partitions"
 
 
 class _Headline(NamedTuple):
@@ -39,14 +35,10 @@ class _Headline(NamedTuple):
 # A release measures these again, so they come from rows that take only minutes.
 _HEADLINES = (
     _Headline("start of an empty node", "ms", START.name, "start"),
-    _Headline("its idle memory", "MB", START.name, "idle memory"),
-    _Headline(_CRASH, "s", _RESTARTS, _CRASH),
-    _Headline("one fast producer, without TLS", "records/s", TOOL_ROWS[0].name, WRITE_RATE),
-    _Headline("one fast consumer, without TLS", "records/s", TOOL_ROWS[0].name, READ_RATE),
-    _Headline("many clients: CPU time", "% of a core", fleet.STEADY, fleet.CPU),
-    _Headline("many clients: memory", "MB", fleet.STEADY, fleet.MEMORY),
-    _Headline("many clients: p99 of a write", "ms", fleet.STEADY, fleet.WRITE_P99),
-    _Headline("many clients: p99 of a commit", "ms", fleet.STEADY, fleet.COMMIT_P99),
+    _Headline("one fast producer, not synced", "records/s", TOOL_ROWS[0].name, WRITE_RATE),
+    _Headline("one fast consumer", "records/s", TOOL_ROWS[0].name, READ_RATE),
+    _Headline("many clients, synced: CPU time", "% of a core", fleet.STEADY, fleet.CPU),
+    _Headline("many clients, synced: memory", "MB", fleet.STEADY, fleet.MEMORY),
 )
 
 
@@ -61,22 +53,21 @@ def sections(results: Results) -> list[Section]:
                 found.append(Section(PERFORMANCE, name, table, conditions))
             else:
                 found.append(Section(FURTHER_RESULTS, name, f"{table}\n\n{wrap(conditions)}"))
-    return [*found, comparison(results, Results(FLEET_DATA), Results(ROOT / OPERATIONS_DATA))]
+    return [*found, comparison(results, Results(FLEET_DATA))]
 
 
 def write_readme() -> None:
-    comparison(Results(), Results(FLEET_DATA), Results(ROOT / OPERATIONS_DATA)).write()
+    comparison(Results(), Results(FLEET_DATA)).write()
 
 
-def comparison(results: Results, fleet_results: Results, operations: Results) -> Section:
+def comparison(results: Results, fleet_results: Results) -> Section:
     """Returns the README's table, with the headline figures that have been measured."""
     lines, conditions = [], []
     for title, unit, row, figure in _HEADLINES:
-        stored = {fleet.STEADY: fleet_results, _RESTARTS: operations}.get(row, results)
+        stored = fleet_results if row == fleet.STEADY else results
         if row in stored and figure in stored.figures(row, "kafka"):
             ours, theirs = (stored.median(row, server, figure) for server in (BARNABAS, KAFKA))
-            rounds = by_server(stored.measured(row), figure)
-            ratio = compare_with_kafka(rounds) if stored is operations else compare(rounds, KAFKA)
+            ratio = compare(by_server(stored.measured(row), figure), KAFKA)
             if not ratio.is_publishable:
                 continue
             lines.append(
@@ -88,10 +79,9 @@ def comparison(results: Results, fleet_results: Results, operations: Results) ->
     kafka = server_title("kafka", map(asdict, conditions))
     cores = " and ".join(sorted({str(each.cores) for each in conditions}))
     note = (
-        f"These are medians for one node, which shares {cores} cores with its clients. Records of the fast clients "
-        f"have 1 KB. {_describe_fleet(fleet_results)}Kafka's memory follows from its heap of 1 GB, and after a crash "
-        "it waits for its old session to expire. "
-        "[Performance](docs/reference/performance.md) has more figures, and the cases in which Apache Kafka is faster."
+        f"These are medians for one node with {cores} cores. The fast clients have records of 1 KB, and no TLS. "
+        f"{_describe_fleet(fleet_results)}Kafka has a heap of 1 GB. [Performance](docs/reference/performance.md) "
+        "has the cost of syncing, which is Barnabas's default, and where Apache Kafka or a native broker wins."
     )
     table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))
     return Section(_README, "comparison", f"{table}\n\n{wrap(note)}")
@@ -104,10 +94,7 @@ def _describe_fleet(results: Results) -> str:
         three_digits(results.median(fleet.STEADY, "barnabas", name))
         for name in (fleet.CONNECTIONS, fleet.PARTITION_COUNT)
     )
-    return (
-        f"*Many clients* are {connections} mostly idle connections on {partitions} partitions, with TLS, passwords and "
-        "synced writes. "
-    )
+    return f"*Many clients* are {connections} mostly idle connections with TLS, on {partitions} partitions. "
 
 
 def _kafka(results: Results, rows: Sequence[Row]) -> str:

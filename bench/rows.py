@@ -10,7 +10,7 @@ from typing import Final
 
 from bench.generated_rows import GENERATED_ROWS
 from bench.row import Figure, Figures, Job, Row, Servers
-from bench.servers import resident_megabytes, wait_until_answering
+from bench.servers import Server, resident_megabytes, wait_until_answering
 from bench.streams_row import STREAMS
 from bench.tool_rows import TOOL_ROWS
 
@@ -73,21 +73,21 @@ def _topics(job: Job) -> Figures:
     return {"create and write": seconds}
 
 
-def _start(job: Job) -> Figures:
+def time_start(server: Server) -> Figures:
     """From spawning the process on formatted, empty storage to the first response; then the memory when idle."""
-    job.server.stop()
+    server.stop()
     began = time.monotonic()
-    job.server.spawn()
-    wait_until_answering(job.server.bootstrap)
+    server.spawn()
+    wait_until_answering(server.bootstrap)
     seconds = time.monotonic() - began
     time.sleep(IDLE_S)
-    return {"start": seconds * 1000, "idle memory": resident_megabytes(job.server)}
+    return {"start": seconds * 1000, "idle memory": resident_megabytes(server)}
 
 
 START: Final = Row(
     "one node",
     {"start": Figure("ms", needs_warm_up=False), "idle memory": Figure("MB", needs_warm_up=False)},
-    _start,
+    lambda job: time_start(job.server),
     shared=False,
 )
 ROWS: Final = (

@@ -8,7 +8,6 @@ that you want to measure. `--write` stores the rounds, and regenerates the table
 
 from __future__ import annotations
 
-import argparse
 import os
 import sys
 import tempfile
@@ -22,7 +21,8 @@ from typing import Final
 from confluent_kafka import Producer
 
 from bench.client import Client
-from bench.fairness import has_stopped_improving, wait_until_idle
+from bench.fairness import has_stopped_improving
+from bench.options import parse_round_options
 from bench.pages import NOT_MEASURED, PERFORMANCE, Section
 from bench.results import Conditions, Results, Rounds, describe_conditions, median_and_spread
 from bench.servers import Barnabas, Kafka, Server
@@ -100,15 +100,7 @@ def section(results: Results) -> Section:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--scale", type=float, default=1.0, help="a fraction of the records, for a quick look")
-    parser.add_argument("--write", action="store_true", help="store the rounds, and regenerate the table")
-    options = parser.parse_args()
-    if not 0.001 <= options.scale <= 1 or (options.write and options.scale != 1):
-        parser.error("--scale must be from 0.001 to 1, and 1 with --write")
-    if options.write:
-        wait_until_idle()
+    options = parse_round_options(__doc__)
     results, conditions = Results(DATA), Conditions.now(options.rounds, options.scale)
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-") as name, ExitStack() as stack:
         directory = Path(name)

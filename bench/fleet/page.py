@@ -141,7 +141,7 @@ def _find_step_of_one_core(results: Results) -> str | None:
 def _describe_steps(results: Results) -> str:
     step, sustained = _find_step_of_one_core(results), len(results.measured(figures.CORE))
     served = (
-        f"**One core serves {step}**: {_describe_share(results, step, 1)}."
+        f"**One core is enough for {_describe_share(results, step, 1)}**, which is the load of {step}."
         if step
         else "Even the first step takes more than one core."
     )
@@ -164,5 +164,6 @@ def _describe_share(results: Results, step: str, share: float) -> str:
     # A node gets no further replicas when another one fails.
     return (
         f"{format_figure(figures.PARTITION_COUNT, 1)} partitions, {format_figure(figures.CONNECTIONS)} connections, "
+        f"{format_figure(figures.REQUESTS)} requests per second, "
         f"{format_figure(figures.WRITTEN)} MB/s in and {format_figure(figures.READ)} MB/s out"
     )

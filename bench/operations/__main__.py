@@ -19,7 +19,6 @@ import traceback
 from collections.abc import Sequence
 from pathlib import Path
 
-from bench import headline
 from bench.comparison import KAFKA, format_report
 from bench.fairness import wait_until_idle
 from bench.operations.page import publish
@@ -70,7 +69,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stdout.flush()
         if options.write:
             publish(name, conditions, rows)
-            headline.write_readme()
     if failed:
         sys.stderr.write(f"No result: {', '.join(failed)}\n")
     return int(bool(failed))

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench import fairness, headline, processes, run, starts, synced_writes, transaction_syncs
+from bench import fairness, headline, native_broker, processes, run, starts, synced_writes, transaction_syncs
 from bench.aged import __main__ as aged
 from bench.capacity import bytecodes, durable, produce, results
 from bench.capacity.__main__ import select_rows
@@ -165,16 +165,13 @@ def test_a_mean_whose_control_fails_is_not_published():
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
-    stored, of_fleet, operations = (Results(tmp_path / f"{name}.json") for name in ("results", "fleet", "operations"))
-    assert headline.comparison(stored, of_fleet, operations).text == NOT_MEASURED
+    stored, of_fleet = (Results(tmp_path / f"{name}.json") for name in ("results", "fleet"))
+    assert headline.comparison(stored, of_fleet).text == NOT_MEASURED
     conditions = Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1)
     stored.put(START.name, conditions, {"barnabas": {"start": [1, 2, 9]}, "kafka": {"start": [8]}})
-    crash = "start after a crash, with 4,000 partitions"
-    operations.put("restarts", conditions, {"barnabas": {crash: [3]}, "kafka": {crash: [15]}})
-    table = headline.comparison(stored, of_fleet, operations).text
-    assert f"| {crash} | 3 s | 15 s | 0.20 |" in table
+    table = headline.comparison(stored, of_fleet).text
     assert "| start of an empty node | 2 ms | 8 ms | 0.25 |" in table
-    assert "idle memory" not in table and "any clients" not in table
+    assert "producer" not in table and "any clients" not in table
 
 
 @pytest.mark.parametrize(
@@ -215,6 +212,7 @@ def test_the_pages_show_the_stored_results():
     measured.append(durable.section(results.load(data=durable.DATA)))
     measured.append(distance_page.section(Results(distance_page.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
+    measured.append(native_broker.section(Results(native_broker.DATA)))
     measured.append(synced_writes.section(Results(synced_writes.DATA)))
     for section in *results.sections(results.load()), *measured:
         for part in section.parts():

@@ -127,6 +127,12 @@ def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
         assert set(FIGURE.findall(claim)) <= _figures((ROOT / page).read_text()), claim
 
 
+def test_the_readme_counts_the_tests_of_kafka_as_their_report_does() -> None:
+    report = (ROOT / "tests/kafka/upstream_suite/outcomes.md").read_text()
+    [(on_kafka, here)] = re.findall(r"(\d+) of \d+ tests pass on Apache Kafka\. (\d+) of those pass here", report)
+    assert f" {int(here):,} of {int(on_kafka):,} selected " in (ROOT / "README.md").read_text()
+
+
 def test_upgrade_notes_come_first_in_their_release() -> None:
     releases = (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1:]
     with_notes = [each.partition("\n\n") for each in releases if re.search(r"^### .*upgrad", each, re.M | re.I)]

@@ -108,9 +108,9 @@ def test_a_scenario_is_published_without_the_others(stored, tmp_path):
     assert "| | unit | Barnabas | Apache Kafka 4.4.0 | ratio |" in steady
     assert "| CPU time of all processes | % of a core | 40 (30–90) | 80 (80–80) | 0.50 |" in steady
     assert set(texts.values()) == {NOT_MEASURED}
-    readme = " ".join(headline.comparison(Results(), stored, Results()).text.split())
-    assert "| many clients: CPU time | 40 % of a core | 80 % of a core | 0.50 |" in readme
-    assert "930 mostly idle connections on 2,000 partitions" in readme
+    readme = " ".join(headline.comparison(Results(), stored).text.split())
+    assert "| many clients, synced: CPU time | 40 % of a core | 80 % of a core | 0.50 |" in readme
+    assert "930 mostly idle connections with TLS, on 2,000 partitions" in readme
     for section in page.sections(stored):
         (tmp_path / section.page).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / section.page, tmp_path / section.page)
@@ -125,11 +125,11 @@ def columns_with_control(**of_control):
 
 def test_a_figure_whose_control_fails_gets_no_ratio_and_such_a_p99_no_line(stored):
     stored.put(figures.STEADY, CONDITIONS, by_figure(columns_with_control(cpu=31, write_p99=12, write_p50=2)))
-    steady, readme = texts_of(stored)["fleet, steady"], headline.comparison(Results(), stored, Results()).text
+    steady, readme = texts_of(stored)["fleet, steady"], headline.comparison(Results(), stored).text
     assert "| 30 (30–30) | 50 (50–50) | 0.60 ± 0.02 |" in steady and "| 50 % of a core | 0.60 ± 0.02 |" in readme
     assert "| write, p50 | ms | 1 (1–1) | 1 (1–1) | – |" in steady
-    assert "| write, p99 |" not in steady and "p99 of a write" not in readme
-    assert "| commit, p99 |" in steady and "p99 of a commit" in readme
+    assert "| write, p99 |" not in steady
+    assert "| commit, p99 |" in steady
     assert "too noisy to compare: write, p50; write, p99." in steady and "one after the other" not in steady
 
 
@@ -149,15 +149,17 @@ def test_a_run_whose_control_of_cpu_time_fails_is_not_stored(monkeypatch, tmp_pa
 
 
 def test_the_sizing_rule_follows_the_largest_step_within_one_core(stored):
+    fixed = {"partition_count": 2000, "requests": 1500}
     steps = {
-        f"step {number}": [round_with(cpu=cpu, partition_count=2000, connections=connections, written=mb, read=3 * mb)]
+        f"step {number}": [round_with(cpu=cpu, connections=connections, written=mb, read=3 * mb, **fixed)]
         for number, (cpu, connections, mb) in enumerate(((60, 1821, 5), (95, 3021, 10.1), (120, 3021, 20)), 1)
     }
     stored.put(figures.CORE, CONDITIONS, by_figure(steps))
     texts = texts_of(stored)
-    assert "serves step 2**: 2,000 partitions, 3,000 connections, 10 MB/s in and 30 MB/s out" in texts["fleet, core"]
-    assert "Step 4 was not sustained" in texts["fleet, core"]
-    assert "2,000 partitions, 2,000 connections, 6.7 MB/s in and 20 MB/s out" in texts["sizing"]
+    core, sizing = (" ".join(texts[name].split()) for name in ("fleet, core", "sizing"))
+    assert "2,000 partitions, 3,000 connections, 1,500 requests per second, 10 MB/s in and 30 MB/s out" in core
+    assert "the load of step 2. Step 4 was not sustained" in core
+    assert "2,000 partitions, 2,000 connections, 1,000 requests per second, 6.7 MB/s in and 20 MB/s out" in sizing
 
 
 @pytest.mark.parametrize(("with_backup", "expected"), [(21.5, "takes 1.5 % of a core"), (19, "below the noise")])

@@ -99,9 +99,8 @@ def test_a_failed_scenario_is_not_published_and_the_others_still_run(monkeypatch
     monkeypatch.setattr(program, "wait_until_idle", lambda: None)
     monkeypatch.setattr(program, "measure", measure_or_fail)
     monkeypatch.setattr(program, "publish", lambda name, *_: published.append(name))
-    monkeypatch.setattr(program.headline, "write_readme", lambda: published.append("README"))
     assert program.main(["topics", "replica", "--write"]) == 1
-    assert published == ["replica", "README"]
+    assert published == ["replica"]
     assert "No result: topics" in capsys.readouterr().err
 
 

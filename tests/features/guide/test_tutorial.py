@@ -12,13 +12,28 @@ from tests.support.manual import readme_blocks
 
 pytestmark = pytest.mark.extended
 
+CHECKOUT = """\
+from confluent_kafka import Producer
+
+def checkout(servers, order):
+    producer = Producer({"bootstrap.servers": servers})
+    producer.produce("orders", str(order))
+    producer.flush()
+"""
+
 
 def test_the_start_of_the_readme(shell):
     quick_start = parse_quick_start((ROOT / "README.md").read_text())
     assert quick_start.value in [shell.run(each).stdout for each in quick_start.commands][-1]
-    [program] = readme_blocks("python")
+    program, _ = readme_blocks("python")
     shell.run(shlex.join(["python", "-c", program]))
     assert "from Python" in shell.run(quick_start.commands[-1]).stdout
+
+
+def test_the_pytest_example_of_the_readme(shell):
+    _, example = readme_blocks("python")
+    shell.run(f"printf %s {shlex.quote(CHECKOUT + example)} > test_checkout.py")
+    assert "1 passed" in shell.run("pytest -q test_checkout.py").stdout
 
 
 def test_the_tutorial(shell):
