@@ -6,6 +6,7 @@ import re
 from html import unescape
 from typing import Any
 
+import pytest
 from confluent_kafka import Consumer, Producer
 
 from client.acls import EVERYTHING, describe_acls
@@ -30,6 +31,7 @@ from tests.features.console.forms import ORIGIN, filled, open_form, send
 from tests.features.console.shop import await_leaders
 from tests.support.asgi import ask
 from tests.support.hanging_transaction import make_hanging
+from tests.support.kafka_commands import Commands
 from tests.support.queues import queue_with_dead_letters, reject_all
 from tests.support.registry import running_registry
 from tests.support.waiting import DEADLINE_S, wait_until
@@ -101,6 +103,16 @@ def test_a_topic_that_was_shown_as_empty_is_not_deleted_with_records(served: Ser
         send(served.app, "/topics/filling/produce", value="x")
         shown = shown.confirm()
         assert shown.page.status == status
+
+
+@pytest.mark.parametrize("served", ["barnabas"], indirect=True)
+def test_a_protected_topic_is_refused_before_any_question(served: Served) -> None:
+    create(served, "guarded", partitions="1")
+    send(served.app, "/topics/guarded/produce", value="x")
+    Commands(served.bootstrap).text("topic protect guarded")
+    pages = [ask(served.app, f"/topics/guarded/{action}") for action in ("delete", "empty")]
+    for each in (*pages, send(served.app, "/topics/guarded/setting?key=retention.bytes", value="0")):
+        assert each.status == 400 and "topic unprotect" in each.text and 'name="confirmation"' not in each.text
 
 
 def test_a_rejected_form_keeps_its_input_and_says_why(served: Served) -> None:
