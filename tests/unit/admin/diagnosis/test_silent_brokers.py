@@ -112,7 +112,8 @@ def test_the_brokers_are_asked_at_the_same_time(cluster):
     all_asked = threading.Barrier(len(IDS), timeout=DEADLINE_S)
 
     def wait_for_others(broker, request):
-        if isinstance(request, DescribeConfigsRequest | DescribeLogDirsRequest):
+        is_about_broker = isinstance(request, DescribeConfigsRequest) and request.resources[0].resource_name
+        if is_about_broker or isinstance(request, DescribeLogDirsRequest):
             all_asked.wait()
 
     cluster.intercept = wait_for_others
