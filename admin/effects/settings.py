@@ -73,6 +73,7 @@ def predict_settings(client: Client, changes: Changes) -> Deletions:
     with client.timeout(TIMEOUT_S):
         outcomes = client.map_outcomes(lambda each: brokers[each].read_transitions(topics), brokers)
     known = {broker: each for broker, each in outcomes.items() if not isinstance(each, ClientError)}
+    lowers_default = has_defaults and (not known or any(brokers[each].lowers_defaults() for each in known))
     reader = LogReader(client)
     failures = [str(each) for each in outcomes.values() if isinstance(each, ClientError)]
     reduced: dict[TopicPartition, list[_Transition]] = {}
@@ -81,12 +82,11 @@ def predict_settings(client: Client, changes: Changes) -> Deletions:
         reducing = {broker: each for broker, each in seen.items() if each.keeps_less}
         for partition in topic.partitions:
             key = TopicPartition(topic.name, partition.number)
-            if not seen:
+            if not seen and (lowers_default or Resource(TOPIC, topic.name) in changes):
                 reader.unknown[key] = failures[0] if failures else "this login has no right to read the settings"
             elif found := [reducing[each] for each in seen.keys() & partition.replicas or seen if each in reducing]:
                 reduced[key] = found
     deletions = _predict_reductions(client, reader, reduced)
-    lowers_default = has_defaults and (not known or any(brokers[each].lowers_defaults() for each in known))
     # A login that may describe this topic has that right for all topics, as a rule.
     return deletions._replace(
         may_hide_topics=lowers_default and bool(find_hidden_topics(client, [GROUP_METADATA_TOPIC]))

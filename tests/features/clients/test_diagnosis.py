@@ -105,7 +105,7 @@ def test_a_log_that_cannot_be_compacted_is_named_with_the_reason(
         file.seek(-1, SEEK_END)
         file.write(b"!")
     settings = ("cleanup.policy=compact", "max.compaction.lag.ms=1")
-    assert answers(capsys, node, "config", "set", "topic", "users", *settings)[0] == 0
+    assert answers(capsys, node, "config", "set", "topic", "users", *settings, "-y")[0] == 0
     try:
         finding = wait_until(lambda: damage_finding(capsys, node), "a finding")
         assert "users-0 on broker 1" in finding["text"] and "checksum" in finding["text"]

@@ -55,7 +55,7 @@ AFTER_INIT = (
     "Starting over",
 )
 """The tests in tests/features/setup run these."""
-ASKS = ("add-controller", "rebalance", "decommission", "unregister", "delete", "trim", "upgrade")
+ASKS = ("add-controller", "rebalance", "decommission", "unregister", "delete", "trim", "set", "upgrade")
 COMBINED = (
     NODE_FILES["other-setups/setup-by-hand-2"]
     + "broker.session.timeout.ms=4000\n"

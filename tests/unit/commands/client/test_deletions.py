@@ -194,6 +194,9 @@ def test_what_cannot_be_seen_is_named():
         await succeed(cluster, f"acl allow User:other describe topic {GROUP_METADATA_TOPIC}")
         effect = await predict(cluster, "config set cluster log.retention.ms=1d")
         assert effect["needs_confirmation"] and not effect["are_records_known"]
+        await succeed(cluster, "acl allow User:ANONYMOUS describe topic events")
+        effect = await predict(cluster, "config set cluster log.retention.ms=1d")
+        assert "events-0 this deletes: this login has no right to read the settings." in effect["sentences"][0]
         await check_question(cluster, "config set cluster log.retention.ms=30d", NOTHING)
         await succeed(cluster, "acl allow User:other describe cluster")
         effect = await predict(cluster, "config set topic orders retention.bytes=1GB")
