@@ -68,7 +68,7 @@ def parse(words: Sequence[str]) -> AclSpec:
         if kind == "cluster":
             patterns.append(Pattern(ResourceType.CLUSTER, CLUSTER_NAME, PatternType.LITERAL))
         elif left:
-            patterns.append(_pattern(KINDS[kind], left.pop(0)))
+            patterns.append(parse_pattern(KINDS[kind], left.pop(0)))
         else:
             raise AclSyntaxError(f"{kind}: name a {kind}; * means all")
     return AclSpec(principal, operations, tuple(patterns))
@@ -80,7 +80,7 @@ def _suggest_word(word: str, *, is_first: bool) -> str:
     return f"{word} is not an operation: there are {', '.join(legal)}{did_you_mean(word, legal)}{who}"
 
 
-def _pattern(kind: ResourceType, name: str) -> Pattern:
+def parse_pattern(kind: ResourceType, name: str) -> Pattern:
     if name != WILDCARD and name.endswith(WILDCARD):
         return Pattern(kind, name[:-1], PatternType.PREFIXED)
     return Pattern(kind, name, PatternType.LITERAL)

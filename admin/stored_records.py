@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, TypeAlias
 from client.client import Client
 from client.errors import ClientError
 from client.offsets import leaders, offsets_at
+from client.permissions import has_topic_permission
 from client.produce import partition_for_key
 from client.range_reader import RangeReader
 from client.reader import FetchConfig
@@ -21,7 +22,6 @@ from client.schemas.errors import SerializationError
 from client.schemas.wire import Source, names_schema
 from protocol.acls import Operation
 from protocol.constants import EARLIEST, LATEST
-from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.record import Record
 
 READ_TIMEOUT_S: Final = 3.0
@@ -94,7 +94,7 @@ def read_sample(client: Client, topic: str, place: int = LATEST) -> Sample:
     """
     found: Sample = []
     with suppress(ClientError), client.timeout(READ_TIMEOUT_S):
-        if not is_allowed(client, topic, Operation.READ):
+        if has_topic_permission(client, topic, Operation.READ) is False:
             return []
         partitions = [each for each, leader in leaders(client, [topic]).items() if leader is not None]
         starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
@@ -108,19 +108,3 @@ def read_sample(client: Client, topic: str, place: int = LATEST) -> Sample:
                 if (size := size + len(part.fetched.data)) > BYTES_READ_MAX:
                     break
     return found
-
-
-def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
-    """Whether the user may perform an operation on a topic, according to the metadata. True if that is unknown.
-
-    The function asks for the topic's authorized operations instead of trying the operation. A denied attempt would
-    appear in the audit log and in `barnabas doctor`.
-    """
-    request = MetadataRequest(
-        topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
-        allow_auto_topic_creation=False,
-        include_topic_authorized_operations=True,
-    )
-    (found,) = client.retry(lambda: client.ask(request, MetadataResponse)).topics
-    operations = found.topic_authorized_operations
-    return operations < 0 or bool(operations & 1 << operation)  # It is negative if unknown.

@@ -31,6 +31,7 @@ join 2 localhost --dir node2 --port 9192 --key node1/cluster.key
 client shop
 client connect --all-topics
 client shop-2 --like shop
+client bob --read-only 'shop.*'
 service restart
 change-address new1.example --nodes new1.example,new2.example,new3.example
 replace-key

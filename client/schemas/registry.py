@@ -31,6 +31,7 @@ T = TypeVar("T")
 AVRO: Final = "AVRO"
 JSON: Final = "JSON"
 PROTOBUF: Final = "PROTOBUF"
+PERMISSIONS_PATH: Final = "/barnabas/permissions"
 LATEST: Final = "latest"
 TIMEOUT_S: Final = 30.0
 NAMED_REFERRERS_MAX: Final = 5
@@ -135,6 +136,10 @@ class _Mode(msgspec.Struct):
     mode: str | None = None
 
 
+class _Permissions(msgspec.Struct, rename="camel"):
+    may_change: bool
+
+
 class Registry:
     def __init__(self, url: str, access: Access = Access(), timeout_s: float = TIMEOUT_S) -> None:  # noqa: B008
         """Creates a client for the registry at `url`, which may be a comma-separated list of URLs.
@@ -164,6 +169,10 @@ class Registry:
         If calls fail, raises the error of the failed call that comes first in the order of `keys`.
         """
         return dict(zip(keys, read_ahead(call, keys), strict=True))
+
+    def may_change(self) -> bool:
+        """Whether the user may change schemas. Only Barnabas's registry tells; with others this raises ClientError."""
+        return self._ask(_Permissions, "GET", PERMISSIONS_PATH).may_change
 
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
         """Fetches a schema by id or GUID.

@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
-from admin.stored_records import is_allowed
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError
+from client.permissions import has_topic_permission
 from protocol.acls import Operation
 
 MAX_MESSAGE_BYTES: Final = "max.message.bytes"
@@ -36,6 +36,6 @@ class TopicSettings:
         self._settings[topic] = {}
         resource = Resource(TOPIC, topic)
         with suppress(ClientError), self._client.timeout(TIMEOUT_S):
-            if is_allowed(self._client, topic, Operation.DESCRIBE_CONFIGS):
+            if has_topic_permission(self._client, topic, Operation.DESCRIBE_CONFIGS) is not False:
                 entries = describe_configs(self._client, [resource], keys=(MAX_MESSAGE_BYTES, *EXPIRY_KEYS))[resource]
                 self._settings[topic] = {each.name: each.value or "" for each in entries}

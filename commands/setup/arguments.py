@@ -127,6 +127,15 @@ def _add_client(commands: Commands) -> None:
         "--monitor", action="store_true", help="let it see the offsets and the lag of all groups, but not the records"
     )
     parser.add_argument(
+        "--read-only",
+        metavar="TOPIC",
+        action="append",
+        default=[],
+        type=_parse_topic_pattern,
+        help="for a person: let it only read this topic, or a prefix such as 'shop.*', and see their groups and the "
+        "schemas; can be repeated",
+    )
+    parser.add_argument(
         "--like",
         metavar="USER",
         type=parse_client_name,
@@ -269,6 +278,12 @@ def parse_client_name(text: str) -> str:
         raise argparse.ArgumentTypeError(f"{text!r} must have only letters, digits and hyphens, and at most 64 of them")
     if text == "ANONYMOUS" or text.startswith("barnabas-"):
         raise argparse.ArgumentTypeError("ANONYMOUS and names that begin with barnabas- are reserved")
+    return text
+
+
+def _parse_topic_pattern(text: str) -> str:
+    if not re.fullmatch(r"[\w.-]{1,249}\*?|\*", text, re.ASCII):
+        raise argparse.ArgumentTypeError(f"{text!r} must be the name of one topic, or a prefix such as 'shop.*'")
     return text
 
 

@@ -8,12 +8,17 @@ import argparse
 import os
 from collections.abc import Mapping, Set
 from pathlib import Path
+from typing import Final
 
 from admin.acl_rules import Rule, build_acls, describe_rules, find_rules
+from admin.acl_syntax import covers, parse_pattern
+from admin.effects.readers import find_readers
 from admin.generated_passwords import is_generated_password
 from admin.revocation import describe_open_sessions
-from client.acls import EVERYTHING, create_all_acls, delete_all_acls, describe_acls
+from client.acls import EVERYTHING, Entry, Pattern, create_all_acls, delete_all_acls, describe_acls
+from client.advice import command
 from client.client import Client
+from client.topics import topic_names
 from client.users import describe_passwords
 from commands.setup import client_acls, users
 from commands.setup.client_acls import DEAD_LETTERS, RequestedAccess
@@ -32,8 +37,11 @@ from commands.setup.plan import Plan, SetupError, say
 from commands.terminal.rows import warn
 from common.listing import some_of
 from config.authorizer import super_users
-from protocol.acls import WILDCARD, Permission
+from protocol.acls import WILDCARD, PatternType, Permission, ResourceType
 from protocol.internal_topics import SCHEMAS_TOPIC
+
+READERS_MAX: Final = 200
+"""The most groups that `--read-only` allows by name. Tools that use a random name for each run leave many behind."""
 
 
 def run(options: argparse.Namespace) -> None:
@@ -89,17 +97,19 @@ def _plan_acls(
     name: str = options.name
     acls = describe_acls(client, EVERYTHING)
     present = find_rules(acls, name)
-    copied = find_rules(acls, options.like) if options.like else set()
+    given = find_rules(acls, options.like) if options.like else set()
     if options.like == name:
         raise SetupError(f"--like needs a second user, as in `barnabas client {name}-2 --like {name}`")
-    if options.like and not copied:
+    if options.like and not given:
         raise SetupError(f"User:{options.like} has no ACLs to copy: `barnabas acl list` shows the users that have some")
+    if options.read_only:
+        given = _choose_reading_rules(client, options, acls)
     # An earlier release may have given the prefix of dead letter topics to a client, whose topics must stay its own.
     is_prefix_taken = f"{DEAD_LETTERS}." in client_acls.find_prefixes(find_rules(acls, DEAD_LETTERS))
     if is_new and name == DEAD_LETTERS and not is_prefix_taken:
         raise SetupError(f"the prefix `{name}.` is for the dead letter topics of all clients: choose another name")
     requested = RequestedAccess(
-        copied,
+        given,
         options.all_topics,
         options.monitor,
         options.register_schemas,
@@ -121,6 +131,33 @@ def _plan_acls(
     if details:
         plan.add(f"Set the ACLs of {name}", lambda: _change_acls(client, name, present, rules), details)
     return rules
+
+
+def _choose_reading_rules(
+    client: Client, options: argparse.Namespace, acls: Mapping[Pattern, list[Entry]]
+) -> set[Rule]:
+    if options.like or options.all_topics or options.register_schemas:
+        raise SetupError("--read-only cannot be combined with --like, --all-topics or --register-schemas")
+    if changing := client_acls.select_changing(find_rules(acls, options.name)):
+        raise SetupError(
+            f"User:{options.name} has ACLs that allow changes: {some_of(describe_rules(changing))}. Choose another "
+            f"name, or remove them with `{command('acl', 'remove', f'User:{options.name}')}`"
+        )
+    if shared := client_acls.select_changing(find_rules(acls, WILDCARD)):
+        warn(f"the ACLs of User:* let every user make changes, also {options.name}: {some_of(describe_rules(shared))}")
+    patterns = [parse_pattern(ResourceType.TOPIC, each) for each in options.read_only]
+    topics = [
+        name
+        for name in topic_names(client)
+        if any(covers(each, Pattern(ResourceType.TOPIC, name, PatternType.LITERAL)) for each in patterns)
+    ]
+    readers = find_readers(client, topics)
+    warn(*readers.describe_gaps())
+    if not topics:
+        warn(f"there is no topic {some_of(options.read_only)} yet")
+    if len(readers.groups) > READERS_MAX:
+        warn(f"only {READERS_MAX} of the {len(readers.groups)} groups that read these topics are allowed by name")
+    return client_acls.choose_reading_rules(patterns, [each.id for each in readers.groups[:READERS_MAX]])
 
 
 def _check_denials(name: str, denials: Mapping[str, Set[Rule]]) -> None:
@@ -165,6 +202,12 @@ def _print_files(name: str, folder: Path, purposes: Mapping[str, str]) -> None:
 
 
 def _print_permissions(rules: Set[Rule]) -> None:
+    if not client_acls.select_changing(rules) and (topics := client_acls.find_readable_topics(rules)):
+        say(
+            f"It can read {some_of(topics)}, and see their groups and all schemas. Its ACLs allow no change.",
+            "The console takes the password in kafka.env. Commands take java.properties as --command-config.",
+        )
+        return
     if rules >= client_acls.ALL_NAMES:
         say("It can use and delete the topics, groups and transactional ids of all applications.")
     elif prefixes := client_acls.find_prefixes(rules):

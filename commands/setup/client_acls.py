@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Collection, Iterable, Mapping, Set
 from typing import Final, NamedTuple
 
 from admin.acl_rules import Rule, find_rules
+from admin.acl_syntax import covers, name_word
 from admin.dead_letters.letters import PROGRESS_TOPIC
 from client.acls import Entry, Pattern
 from commands.setup.users import REGISTRY_GROUP, SCHEMAS
@@ -33,8 +34,8 @@ MONITORING: Final = frozenset(
 
 
 class RequestedAccess(NamedTuple):
-    copied: Set[Rule] = frozenset()
-    """The ACLs to copy from the user named by `--like`."""
+    given: Set[Rule] = frozenset()
+    """The ACLs that replace a new user's own prefix: those of the user named by `--like`, or of `--read-only`."""
     all_topics: bool = False
     monitors: bool = False
     registers_schemas: bool = False
@@ -56,8 +57,8 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
     An existing user keeps its `present` rules, and gains only what is `requested`. The user does not get a new user's
     default rules again, because the administrator may have removed them on purpose.
     """
-    rules = {*present, *requested.copied}
-    gets_own_prefix = is_new and not requested.copied
+    rules = {*present, *requested.given}
+    gets_own_prefix = is_new and not requested.given
     if gets_own_prefix:
         # A name has no dot, so no client's prefix covers that of another.
         rules |= {*_allow_prefix(f"{name}."), READ_SCHEMAS}
@@ -80,6 +81,41 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
     return rules
 
 
+def choose_reading_rules(topics: Collection[Pattern], readers: Iterable[str]) -> set[Rule]:
+    """Returns the ACLs with which a person can look at `topics` and at their groups, which are the `readers` and those
+    with the topics' prefix. Groups get no Read, because that allows committing offsets and joining.
+    """
+    groups = [each._replace(type=ResourceType.GROUP) for each in topics if name_word(each).endswith(WILDCARD)]
+    named = (_match_name(ResourceType.GROUP, each) for each in readers if each not in ("", WILDCARD))
+    groups += [group for group in named if not any(covers(each, group) for each in groups)]
+    return {
+        READ_SCHEMAS,
+        *(Rule(each, operation) for each in topics for operation in (Operation.READ, Operation.DESCRIBE_CONFIGS)),
+        *(Rule(each, operation) for each in groups for operation in (Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS)),
+        *(
+            rule
+            for rule in _deny_internal_names()
+            if rule.operation is Operation.ALL and any(covers(each, rule.pattern) for each in (*topics, *groups))
+        ),
+    }
+
+
+def select_changing(rules: Iterable[Rule]) -> set[Rule]:
+    """Returns the rules that allow any change."""
+    return {
+        each
+        for each in rules
+        if each.permission is Permission.ALLOW
+        and each.operation not in (Operation.DESCRIBE, Operation.DESCRIBE_CONFIGS)
+        and (each.operation, each.pattern.type) != (Operation.READ, ResourceType.TOPIC)
+    }
+
+
+def find_readable_topics(rules: Iterable[Rule]) -> list[str]:
+    readable = (each.pattern for each in rules if each == Rule(each.pattern, Operation.READ) and each != READ_SCHEMAS)
+    return sorted(name_word(each) for each in readable if each.type is ResourceType.TOPIC)
+
+
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
     """Returns the deny ACLs that forbid the user `name` to register schemas.
 
@@ -93,11 +129,8 @@ def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rule
 
 
 def _denies_registering(rule: Rule) -> bool:
-    kind, name, matching = rule.pattern
-    assert name is not None
-    covers = SCHEMAS_TOPIC.startswith(name) if matching is PatternType.PREFIXED else name in (SCHEMAS_TOPIC, WILDCARD)
     denies_writing = rule.permission is Permission.DENY and rule.operation in (Operation.WRITE, Operation.ALL)
-    return kind is ResourceType.TOPIC and covers and denies_writing
+    return denies_writing and covers(rule.pattern, SCHEMAS)
 
 
 def _allow_prefix(prefix: str) -> set[Rule]:

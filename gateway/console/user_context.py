@@ -13,6 +13,7 @@ from client.addresses import Address
 from client.schemas.serde import Serde
 from gateway.console.charts.series_reader import SeriesReader
 from gateway.console.doctor import Doctor
+from gateway.console.permissions import PermissionCheck
 from gateway.console.poller import ClusterPoller
 from gateway.console.viewer_address import choose_viewer_address
 from gateway.http.clients import ClientPool
@@ -30,6 +31,7 @@ class UserContext(NamedTuple):
     """The serializer for records with schemas. None if no Schema Registry is configured."""
     user: str = ""
     """The user's name; empty if everyone shares the console's own Kafka credentials."""
+    has_permission: PermissionCheck = lambda need: None
 
 
 class ConsoleConfig(NamedTuple):

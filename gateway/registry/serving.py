@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from client.errors import ClientError, RefusedError
+from client.schemas.registry import PERMISSIONS_PATH
 from config.services import DRY_RUN_HEADER, HEALTH_PATH
 from gateway.http.api import Api, ApiError, Request, Routes
 from gateway.http.authentication import HeaderAuthenticator
@@ -49,6 +50,7 @@ class _RegistryApp:
         self._authorizer = Authorizer(self._options.topic)
         rows = (*TABLE, Route("GET", "/v1/metadata/id", ExecutionMode.LASTING, lambda call: self._cluster_ids()))
         self._routes = Routes((row.method, row.pattern, partial(self._authorize_and_run, row)) for row in rows)
+        self._routes.add("GET", PERMISSIONS_PATH, self._describe_permissions)
         self._routes.add("GET", HEALTH_PATH, HealthCheck(self._registry, self._authenticator).answer)
         if not config.is_on_node:
             self._registry.start()
@@ -79,6 +81,11 @@ class _RegistryApp:
         if row.mode is ExecutionMode.CHANGING and request.path[0] == "mode" and not self._options.has_mutable_modes:
             raise ApiError(errors.NOT_PERMITTED, "Mode changes are not allowed: the registry has mode.mutability=false")
         return await self._registry.answer(row, request, "ANONYMOUS" if user is None else user.name)
+
+    async def _describe_permissions(self, request: Request) -> object:
+        if self._authenticator is None:
+            return {"mayChange": True}
+        return {"mayChange": await self._authorizer.allows(await self._authenticator.of(request), changes=True)}
 
     def _cluster_ids(self) -> object:
         clusters = {"kafka-cluster": self._registry.cluster_id, "schema-registry-cluster": self._options.group}

@@ -24,6 +24,7 @@ The calls in `_CLIENT_CALLS` do not need that permission, so they must fit withi
 """
 _CLIENT_CALLS: Final[dict[str, tuple[str, Operation | None]]] = {
     "ReadSeries": ("read_series", None),
+    "CheckPermission": ("check_permission", None),
 }
 """The calls of commands and the console, by tag: the module with their `handle_call`, and the permission that they
 need on the cluster. With None, the handler checks permissions itself. A module is imported at its first call.

@@ -53,12 +53,7 @@ class Authorizer:
 
         Raises ApiError if the user lacks the permission, and ClientError if the cluster is unavailable.
         """
-        enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
-        until_s, operations = self._known.get(user.clients, (0.0, 0))
-        if time.monotonic() >= until_s or not operations & enough:
-            operations = await self._executor.run(user.clients, lambda: self._operations(user))
-            self._known[user.clients] = time.monotonic() + GOOD_S, operations
-        if not operations & enough:
+        if not await self.allows(user, changes):
             action, permission = ("change", "write") if changes else ("read", "read")
             denial = user.name, Operation.WRITE if changes else Operation.READ, self._topic
             logger.info("the registry denies %r to %s schemas", user.name, action, extra={"denial": denial})
@@ -66,6 +61,15 @@ class Authorizer:
                 FORBIDDEN,
                 f"{user.name} may not {action} schemas: that requires permission to {permission} topic {self._topic}",
             )
+
+    async def allows(self, user: AuthenticatedUser, changes: bool) -> bool:
+        """Whether `check` would pass. A denial is not logged."""
+        enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
+        until_s, operations = self._known.get(user.clients, (0.0, 0))
+        if time.monotonic() >= until_s or not operations & enough:
+            operations = await self._executor.run(user.clients, lambda: self._operations(user))
+            self._known[user.clients] = time.monotonic() + GOOD_S, operations
+        return bool(operations & enough)
 
     def close(self) -> None:
         self._executor.close()

@@ -29,8 +29,10 @@ from protocol.sasl.scram import MECHANISMS
 from tests.features.console import shop
 from tests.features.console.browser import PHONE, faults, log_in, serving, tab, visit
 from tests.features.console.conftest import Served
+from tests.features.console.offers import list_offered
 from tests.features.console.tour import MARKUP, ODD, RIGHT_TO_LEFT, WITH_DATA
 from tests.support.hanging_transaction import make_hanging
+from tests.support.kafka_commands import Commands
 from tests.support.queues import busy_queue, holding, new_queue
 from tests.support.streams_member import StreamsMember
 from tests.support.waiting import DEADLINE_S, wait_until
@@ -434,6 +436,35 @@ def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
 
 
 # Three users.
+
+
+def test_a_login_is_offered_only_the_changes_that_it_may_make(
+    browser: Browser, served: Served, address: str, request: pytest.FixtureRequest
+) -> None:
+    def collect(page: Page) -> set[str]:
+        """Forms are left out, because only their URL leads to them."""
+        urls = [each for each in WITH_DATA if not list_offered(f'href="{each}"') and "explanation" not in each]
+        return list_offered("".join(page.request.get(each).text() for each in urls))
+
+    with served.connect() as client:
+        alter_passwords(client, "auditor", {MECHANISMS["SCRAM-SHA-256"]: NewPassword("secret", 4096)})
+    commands = Commands(served.bootstrap)
+    commands.text("acl allow User:auditor describe,describe-configs cluster topic * group *")
+    commands.text("acl allow User:auditor describe transactional-id *")
+    commands.text("acl allow User:auditor read topic *")
+    is_kafka = "apache-kafka" in request.node.name
+    unknown = {"/new-topic", "/group/replay", "/transaction/abort", "/topics/{topic}/produce"} if is_kafka else set()
+    with tab(browser, address) as anybody:
+        assert collect(anybody) == {each.path for each in CHANGES}
+    with serving("console", "-b", served.for_users) as console, tab(browser, console) as auditor:
+        visit(auditor, "/topics")
+        log_in(auditor, "secret", "auditor")
+        assert collect(auditor) == unknown
+        commands.text("acl allow User:auditor alter topic orders")
+        commands.text("acl allow User:auditor read group workers")
+        wait_until(lambda: collect(auditor) == unknown | {"/topics/{topic}/extend", "/group/offsets"})
+        assert "Add partitions" not in visit(auditor, "/topics/payments/partitions")
+        assert "Set offsets" not in visit(auditor, "/group?id=printers")
 
 
 @pytest.mark.long

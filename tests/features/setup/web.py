@@ -7,13 +7,13 @@ from http.client import HTTPConnection, HTTPSConnection
 from urllib.parse import urlencode
 
 
-def request(port, path, headers, form=None, ca=None):
+def request(port, path, headers, form=None, ca=None, method="GET", body=None):
     if ca is None:
         connection = HTTPConnection("127.0.0.1", port)
     else:
         connection = HTTPSConnection("127.0.0.1", port, context=ssl.create_default_context(cadata=ca))
     with closing(connection):
-        connection.request("POST" if form else "GET", path, form and urlencode(form), headers)
+        connection.request("POST" if form else method, path, urlencode(form) if form else body, headers)
         response = connection.getresponse()
         response.text = response.read().decode()
         return response

@@ -8,12 +8,15 @@ from base64 import b64decode
 import pytest
 
 from admin.acl_rules import Rule, build_acls, describe_rules, find_rules
+from admin.acl_syntax import parse_pattern
 from client.acls import Pattern
 from client.addresses import Address
 from commands.setup.client_acls import (
     RequestedAccess,
+    choose_reading_rules,
     choose_rules,
     find_schema_denials,
+    select_changing,
 )
 from commands.setup.client_files import VERSION, plan_client_files
 from commands.setup.client_settings import ClusterAccess, build_client_files
@@ -64,7 +67,7 @@ def test_only_the_option_for_schemas_lets_a_user_write_them(requests, allowed, d
 def test_a_second_user_gets_denials_and_hosts_too_and_no_prefix_of_its_own():
     denial = Rule(Pattern(ResourceType.TOPIC, "shop.a", PatternType.LITERAL), Operation.READ, Permission.DENY, "::1")
     first = choose_in_turn("shop", PLAIN) | {denial}
-    assert choose_in_turn("shop-2", RequestedAccess(copied=first), PLAIN) == first
+    assert choose_in_turn("shop-2", RequestedAccess(given=first), PLAIN) == first
     assert describe_rules([denial]) == ["deny read topic shop.a from ::1"]
 
 
@@ -174,3 +177,19 @@ def test_an_owners_denial_of_schemas_is_kept_and_named(user, name, matching, ope
     acls = build_acls(denials, user)
     rules = choose_rules("shop", find_rules(acls, "shop"), SCHEMAS, is_new=False)
     assert find_schema_denials(acls, "shop", rules) == ({user: denials} if is_named else {})
+
+
+@pytest.mark.parametrize(
+    ("topic", "present", "absent"),
+    [
+        ("shop.orders", "allow describe,describe-configs group shop.billing", "group shop.orders"),
+        ("shop.*", "allow describe,describe-configs group shop.*", "group shop.billing"),
+        ("shop.*", "allow read,describe-configs topic shop.*", "deny"),
+        ("*", "deny all topic __consumer_offsets", "deny all topic _schemas"),
+        ("__*", "deny all topic __transaction_state", "group *"),
+    ],
+)
+def test_a_read_only_login_gets_its_groups_and_no_internal_topic(topic, present, absent):
+    rules = choose_reading_rules([parse_pattern(ResourceType.TOPIC, topic)], ["shop.billing", "", "*"])
+    lines = describe_rules(rules)
+    assert present in lines and absent not in "\n".join(lines) and not select_changing(rules)
