@@ -9,12 +9,15 @@ from typing import Final
 
 from admin.ineffective_acls import canonical_user, is_user_list
 from client.name_matching import did_you_mean
-from common.quantities import LONG_MAX, parse_size
+from common.digits import without_separators
+from common.escaping import quote_spaces
+from common.quantities import LONG_MAX, parse_size, size_text
 
 KINDS: Final = {"user": "user", "client": "client-id", "ip": "ip"}
 _DEFAULTS: Final = {f"default-{word}": kind for word, kind in KINDS.items()}
 _BYTES: Final = ("producer_byte_rate", "consumer_byte_rate")
-OF_CLIENTS: Final = (*_BYTES, "request_percentage", "controller_mutation_rate")
+_PERCENTAGE: Final = "request_percentage"
+OF_CLIENTS: Final = (*_BYTES, _PERCENTAGE, "controller_mutation_rate")
 OF_ADDRESSES: Final = ("connection_creation_rate",)
 
 
@@ -25,16 +28,33 @@ class QuotaSyntaxError(Exception):
 def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
     """Parses a quota such as producer_byte_rate=10MB into its key and value. Raises QuotaSyntaxError."""
     key, equals, value = text.partition("=")
-    legal = OF_ADDRESSES if "ip" in entity else OF_CLIENTS
-    if not equals or key not in legal:
-        raise QuotaSyntaxError(f"{text}: it must be KEY=VALUE, with {' or '.join(legal)}{did_you_mean(key, legal)}")
+    if not equals:
+        raise QuotaSyntaxError(f"{text}: it must be KEY=VALUE, as in producer_byte_rate=10MB")
+    return key, parse_limit(key, value, entity)
+
+
+def parse_limit(key: str, text: str, entity: Mapping[str, str | None]) -> float:
+    """Parses the value of a quota, also in the form of `describe_limit`. Raises QuotaSyntaxError."""
+    owner, legal = ("An address", OF_ADDRESSES) if "ip" in entity else ("A user or a client", OF_CLIENTS)
+    if key not in legal:
+        raise QuotaSyntaxError(f"{owner} has no quota {key}, only {', '.join(legal)}{did_you_mean(key, legal)}")
     try:
-        number = parse_size(value) if key in _BYTES else float(value)
-    except (ValueError, argparse.ArgumentTypeError) as error:
+        plain = without_separators(text.strip()).removesuffix("%" if key == _PERCENTAGE else "/s")
+        number = parse_size(plain) if key in _BYTES else float(plain)
+    except argparse.ArgumentTypeError as error:
         raise QuotaSyntaxError(f"{key}: {error}") from None
+    except ValueError:
+        raise QuotaSyntaxError(f"{key}: {text!r} is not a number: write it as {describe_limit(key, 50)}") from None
     if not 0 < number < math.inf:
-        raise QuotaSyntaxError(f"{text}: it must be greater than 0; `quota unset` removes a quota")
-    return key, number
+        raise QuotaSyntaxError(f"{key}={text}: it must be greater than 0; remove the quota to have no limit")
+    return number
+
+
+def describe_limit(key: str, value: float) -> str:
+    """Formats the value of a quota with its unit."""
+    if key in _BYTES:
+        return f"{size_text(round(value))}/s"
+    return f"{value:g} %" if key == _PERCENTAGE else f"{value:g}/s"
 
 
 def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]]:
@@ -89,6 +109,8 @@ def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
             advice = f"the default for all is default-{word}"
         elif "*" in name:
             advice = "quotas have no patterns"
+        elif name != name.strip():
+            advice = f"write it as {name.strip()}"
         elif kind != "user":
             continue
         elif is_user_list(name):
@@ -97,12 +119,13 @@ def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
             advice = f"write it as {meant}"
         else:
             continue
-        found.append(f"the quota of {word} {name} applies only to exactly that name: {advice}")
+        found.append(f"the quota of {word} {quote_spaces(name)} applies only to exactly that name: {advice}")
     return found
 
 
 def format_entity(entity: Mapping[str, str | None]) -> str:
     words = {kind: word for word, kind in KINDS.items()}
     return " ".join(
-        f"default-{words[kind]}" if name is None else f"{words[kind]} {name}" for kind, name in entity.items()
+        f"default-{words[kind]}" if name is None else f"{words[kind]} {quote_spaces(name)}"
+        for kind, name in entity.items()
     )

@@ -146,6 +146,7 @@ def check(code: int, message: str | None = None, operation: str = "", **names: s
 _LOG_IN: Final = "log in as a user with this permission (--command-config)"
 _REMEDIES: Final[dict[int, str]] = {
     ErrorCode.SECURITY_DISABLED: "set authorizer.class.name for all nodes first",
+    ErrorCode.NON_EMPTY_GROUP: "stop its consumers first",
     ErrorCode.CLUSTER_AUTHORIZATION_FAILED: _LOG_IN,
     ErrorCode.TOPIC_AUTHORIZATION_FAILED: _LOG_IN,
 }

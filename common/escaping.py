@@ -41,3 +41,8 @@ def find_escaped(text: str, originals: Iterable[str]) -> str:
 def _escape_character(character: str) -> str:
     code = ord(character)
     return _KNOWN.get(character) or (f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}")
+
+
+def quote_spaces(name: str) -> str:
+    """Puts quotes around a name with spaces that a table or a page would hide."""
+    return name if name == " ".join(name.split()) else f'"{name}"'

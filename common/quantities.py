@@ -10,12 +10,21 @@ import time
 from argparse import ArgumentTypeError
 from typing import Final
 
-from common.digits import is_digits
+from common.digits import is_digits, without_separators
 
 _SIZES: Final = ("bytes", "KB", "MB", "GB", "TB")
-_SIZE: Final = re.compile(r"(\d+(?:\.\d+)?)\s*(?:([kmgt])(i?))?b?(?:/s)?", re.ASCII | re.IGNORECASE)
-_DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d|w)", re.ASCII | re.IGNORECASE)
-_SECONDS: Final = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0, "w": 604800.0}
+_SIZE: Final = re.compile(r"(\d+(?:\.\d+)?)\s*(?:([kmgt])(i?))?(?:b|bytes?)?(?:/s)?", re.ASCII | re.IGNORECASE)
+_UNITS: Final = (
+    (0.001, "ms millisecond milliseconds"),
+    (1.0, "s sec second seconds"),
+    (60.0, "m min minute minutes"),
+    (3600.0, "h hour hours"),
+    (86400.0, "d day days"),
+    (604800.0, "w week weeks"),
+)
+_SECONDS: Final = {word: seconds for seconds, words in _UNITS for word in words.split()}
+_DURATION_PART: Final = re.compile(rf"(\d+(?:\.\d+)?)\s*({'|'.join(_SECONDS)})(?![a-z])\s*", re.ASCII | re.IGNORECASE)
+_DURATION: Final = re.compile(f"(?:{_DURATION_PART.pattern})+", _DURATION_PART.flags)
 LONG_MAX: Final = 2**63 - 1
 
 
@@ -65,7 +74,7 @@ def duration_text(seconds: object) -> str:
 
 def parse_size(text: str) -> int:
     """Returns a number of bytes, from a text such as 1500, 10MB, 1.5GB or 64MiB."""
-    found = _SIZE.fullmatch(text.strip())
+    found = _SIZE.fullmatch(without_separators(text.strip()))
     if found is None or not is_digits(found[1].replace(".", "")):
         raise ArgumentTypeError(f"{text!r} is not a size: write it as 1500, 10MB or 64MiB")
     number, unit, binary = found.groups()
@@ -78,11 +87,11 @@ def parse_size(text: str) -> int:
 
 
 def parse_duration(text: str) -> float:
-    """Returns seconds, from a text such as 90s, 15m, 1.5h or 7d."""
-    found = _DURATION.fullmatch(text.strip())
-    if found is None:
+    """Returns seconds, from a text such as 90s, 1.5h, 1d 3h or 10 minutes."""
+    if _DURATION.fullmatch(text.strip()) is None:
         raise ArgumentTypeError(f"{text!r} is not a duration: write it as 90s, 15m, 2h or 7d")
-    return min(float(found[1]) * _SECONDS[found[2].lower()], LONG_MAX)  # Infinity cannot be rounded.
+    seconds = sum(float(number) * _SECONDS[unit.lower()] for number, unit in _DURATION_PART.findall(text))
+    return min(seconds, LONG_MAX)  # Infinity cannot be rounded.
 
 
 def parse_timestamp(text: str) -> int:
@@ -95,8 +104,8 @@ def parse_timestamp(text: str) -> int:
     text = text.strip()
     if text[:1] == "@" and is_digits(text[1:]) and text.isascii():
         return min(int(text[1:]), LONG_MAX)
-    if _DURATION.fullmatch(text):
-        return max(round((time.time() - parse_duration(text)) * 1000), 0)
+    if _DURATION.fullmatch(age := text.removesuffix(" ago")):
+        return max(round((time.time() - parse_duration(age)) * 1000), 0)
     try:
         return max(round(datetime.fromisoformat(text).timestamp() * 1000), 0)
     except (ValueError, OverflowError):

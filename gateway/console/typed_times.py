@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from argparse import ArgumentTypeError
 from datetime import UTC, datetime, tzinfo
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -11,13 +12,15 @@ from common.quantities import parse_timestamp
 
 
 def parse_time(text: str, zone: str = "") -> int:
-    """Parses a date and time, or an age such as `2h`, into milliseconds since 1970. Raises ClientError.
+    """Parses a date and time, a time of today or an age such as `2h` into milliseconds. Raises ClientError.
 
     `zone` is used if the text has no time zone. It is a name such as Europe/Berlin, or a UTC offset such as +02:00. The
     default is UTC, because pages show times in UTC if JavaScript is off.
     """
+    # Pages leave out the date of today.
+    today = f"{datetime.now(_parse_zone(zone)):%Y-%m-%d} " if re.match(r"\d\d:\d\d", text) else ""
     try:
-        when = datetime.fromisoformat(text)
+        when = datetime.fromisoformat(today + text)
     except ValueError:
         try:
             return parse_timestamp(text)

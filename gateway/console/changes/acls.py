@@ -11,6 +11,7 @@ from client.acls import create_acls, delete_acls, describe_acls
 from client.errors import ClientError
 from client.name_matching import UnknownNameError
 from gateway.console.changes.change import wait_until
+from gateway.console.pages import address
 from gateway.console.request_context import RequestContext
 from gateway.console.views.access import AclGroup, acls_in
 from protocol.acls import WILDCARD, Permission, ResourceType
@@ -51,7 +52,7 @@ def create(context: RequestContext) -> str:
     ((pattern, new),) = acls.items()
     create_acls(context.client, pattern, new)
     wait_until(lambda: {*new} <= {*describe_acls(context.client, pattern).get(pattern, ())})
-    return LIST
+    return _list_address(context, new[0].principal)
 
 
 def one_acl(context: RequestContext) -> Mapping[str, Any]:
@@ -66,7 +67,13 @@ def delete(context: RequestContext) -> str:
         raise ClientError("Tick the operations to remove")
     delete_acls(context.client, acl.pattern, gone)
     wait_until(lambda: {*gone}.isdisjoint(describe_acls(context.client, acl.pattern).get(acl.pattern, ())))
-    return LIST
+    return _list_address(context, acl.principal)
+
+
+def _list_address(context: RequestContext, principal: str) -> str:
+    """Returns to the ACLs of one user if the form was opened from there, and has changed that user's."""
+    user = context.fields["user"]
+    return address(LIST, {"user": user if principal == f"User:{user}" else None})
 
 
 def _find_acl(context: RequestContext) -> AclGroup:

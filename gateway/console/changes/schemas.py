@@ -71,9 +71,9 @@ def _definition(fields: Fields) -> Definition:
 def _reference(line: str) -> Reference:
     name, _, place = line.partition("=")
     subject, _, version = place.rpartition(":")
-    if not name or not subject or not int_of(version.strip(), 0):
+    if not name or not subject or not (number := int_of(version, 0)):
         raise ClientError(f"{line!r} is not a reference: write NAME=SUBJECT:VERSION, each on its own line")
-    return Reference(name.strip(), subject.strip(), int(version))
+    return Reference(name.strip(), subject.strip(), number)
 
 
 def level(context: RequestContext) -> Mapping[str, Any]:

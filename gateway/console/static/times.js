@@ -51,7 +51,7 @@ const typedField = (zone) => zone.form.elements.namedItem(zone.dataset.zone);
 
 function setZone(zone) {
   const field = typedField(zone);
-  if (field.disabled || !/^\s*\d{4}-?[\dW]{2}/.test(field.value)) zone.value = "";
+  if (field.disabled || !/^\s*(\d{4}-?[\dW]{2}|\d\d:\d\d)/.test(field.value)) zone.value = "";
   else if (field.value !== zone.dataset.text || !zone.value) {
     const iso = isoOf(field.value);
     const minutes = iso && !isUtc ? Math.round((new Date(`${iso}Z`) - new Date(iso)) / 60000) : 0;

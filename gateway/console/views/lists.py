@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, Generic, NamedTuple, TypeAlias, TypeVar
 
+from common.digits import without_separators
+
 T = TypeVar("T")
 
 Columns: TypeAlias = Mapping[str, Callable[[T], object]]
@@ -45,5 +47,6 @@ def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapp
 
 
 def int_of(text: str | None, default: int) -> int:
-    """Parses a number from a URL; returns `default` if the number is missing or invalid."""
-    return int(text) if text and text.isascii() and text.isdigit() and len(text) < 19 else default
+    """Parses a number from a URL or a field, also as pages print it; returns `default` if it is missing or invalid."""
+    text = without_separators((text or "").strip())
+    return int(text) if text.isascii() and text.isdigit() and len(text) < 19 else default

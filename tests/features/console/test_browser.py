@@ -435,6 +435,46 @@ def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
     assert "a/b c" not in page.locator("main").inner_text()
 
 
+def test_the_access_pages_keep_to_one_user(served: Served, page: Page) -> None:
+    commands = Commands(served.bootstrap)
+    commands.text("acl allow User:reader2 read topic news")
+    with served.connect() as client:
+        alter_quotas(client, {"user": "reader2 "}, {"producer_byte_rate": 1e6})
+        alter_passwords(client, "reader2", {MECHANISMS["SCRAM-SHA-256"]: NewPassword("secret", 4096)})
+    visit(page, "/access/users")
+    page.locator('a[href="/access/acls?user=reader"]').click()
+    expect(page.locator("#list")).to_contain_text("analytics")
+    expect(page.locator("#list")).not_to_contain_text("reader2")
+    page.get_by_role("link", name="New ACL").click()
+    expect(page.get_by_role("textbox", name="User")).to_have_value("reader")
+    page.get_by_role("textbox", name="Name").fill("drafts")
+    page.get_by_label("describe", exact=True).check()
+    page.get_by_role("button", name="Create").click()
+    page.get_by_role("row", name="drafts").get_by_role("link", name="Remove").click()
+    page.get_by_role("button", name="Remove").click()
+    page.wait_for_url("**/access/acls?user=reader")
+    assert faults(page) == []
+
+    visit(page, "/access/quotas/set")
+    page.get_by_label("User", exact=True).fill("reader2 ")
+    page.get_by_label("Client id").fill(" app")
+    page.get_by_role("combobox").select_option("request_percentage")
+    page.get_by_label("Limit").fill("10MB")
+    page.get_by_role("button", name="Set").click()
+    expect(page.get_by_role("alert")).to_contain_text("'10MB' is not a number: write it as 50 %")
+    page.get_by_label("Limit").fill("50 %")
+    page.get_by_role("button", name="Set").click()
+    expect(page.get_by_role("row", name="user reader2 client app")).to_contain_text("50 %")
+    expect(page.get_by_role("note")).to_contain_text('user "reader2 " applies only to exactly that name')
+
+    visit(page, "/access/users/delete?name=reader2")
+    page.get_by_label("Remove its ACLs and quotas too").check()
+    assert faults(page) == []
+    page.get_by_role("button", name="Delete the user").click()
+    page.wait_for_url("**/access/users")
+    assert "reader2" not in visit(page, "/access/acls") and "client app" not in visit(page, "/access/quotas")
+
+
 # Three users.
 
 

@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, Producer
 
 from client.acls import EVERYTHING, describe_acls
 from client.addresses import parse_addresses
+from client.configs import TOPIC, Resource, describe_configs
 from client.groups import commit, committed
 from client.offsets import list_offsets
 from client.produce import write_record
@@ -361,6 +362,60 @@ def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
     assert quotas() == [({"user": "anna", "client-id": None}, {"producer_byte_rate": 2_000_000})]
     assert send(served.app, *_links(served, "/access/quotas", "Remove")).status == 303
     assert quotas() == []
+
+
+def test_a_field_takes_what_the_pages_print(served: Served) -> None:
+    create(
+        served,
+        "printed",
+        partitions="1",
+        settings="retention.ms=1d 3h\nretention.bytes=2,113 bytes\nsegment.ms=no limit",
+    )
+    with served.connect() as client:
+        resource = Resource(TOPIC, "printed")
+        values = {each.name: each.value for each in describe_configs(client, [resource])[resource]}
+    assert [values[key] for key in ("retention.ms", "retention.bytes", "segment.ms")] == [
+        "97200000",
+        "2113",
+        str(2**63 - 1),
+    ]
+    for query in (
+        "from=offset&at=2,113",
+        "from=time&at=10+minutes",
+        "from=time&at=2m+5s+ago",
+        "from=time&at=09:30:00.250",
+    ):
+        assert 'role="alert"' not in ask(served.app, f"/topics/printed?{query}").text
+    for key, text in (
+        ("producer_byte_rate", "512 bytes/s"),
+        ("request_percentage", "50 %"),
+        ("controller_mutation_rate", "5/s"),
+    ):
+        assert send(served.app, "/access/quotas/set", user="typist", key=key, value=text).status == 303
+        assert f">{text}<" in ask(served.app, "/access/quotas").text
+        assert send(served.app, *_links(served, "/access/quotas?q=typist", "Remove")).status == 303
+
+
+def test_no_form_answers_a_mistake_with_raw_text(served: Served) -> None:
+    create(served, "mistaken", partitions="1")
+    with served.connect() as client:
+        commit(client, "mistaken", {TopicPartition("mistaken", 0): 0})
+    forms = {
+        "/new-topic": {"name": "never", "partitions": "0"},
+        "/topics/mistaken/extend": {},
+        "/topics/mistaken/setting?key=segment.jitter.ms": {},
+        "/topics/mistaken/produce": {"partition": "9"},
+        "/group/offsets?id=mistaken": {"to": "offset", "at": "x"},
+        "/access/acls/new": {"principal": "a", "kind": "topic", "name": "a", "may-read": "1", "host": "x"},
+        "/access/quotas/set": {"user": "a", "key": "request_percentage", "value": "x"},
+        "/access/quotas/set?": {"ip": "10.0.0.1", "key": "producer_byte_rate", "value": "1"},
+    }
+    for address, fields in forms.items():
+        for name in {*filled(served.app, address), *fields}:
+            answer = send(served.app, address, **{**fields, name: "10MB?"})
+            assert answer.status in (200, 303, 400, 404), (address, name)
+            for message in re.findall(r'role="alert">(.*?)</p>', answer.text):
+                assert not re.search(r"^[A-Z]+_|could not convert|invalid literal|Error\b|must be KEY=", message)
 
 
 def test_only_the_transaction_that_hangs_is_aborted_past_its_coordinator(served: Served) -> None:

@@ -48,7 +48,10 @@ def test_quantities_are_written_for_people(write: Callable[[object], str], value
         (parse_size, "64MiB", 64 << 20),
         (parse_size, "10MB/s", 10_000_000),
         (parse_size, "9223372036854775807", 2**63 - 1),
+        (parse_size, "2,113 bytes", 2113),
         (parse_duration, "90s", 90),
+        (parse_duration, "10 minutes", 600),
+        (parse_duration, "1 Day 2 hours", 93_600),
         (parse_duration, "1.5h", 5400),
         (parse_duration, "250ms", 0.25),
         (parse_timestamp, "@1700000000123", 1_700_000_000_123),
@@ -58,6 +61,12 @@ def test_quantities_are_written_for_people(write: Callable[[object], str], value
 )
 def test_quantities_are_read_as_people_write_them(read: Callable[[str], float], text: str, value: float) -> None:
     assert read(text) == (value if isinstance(value, int) else pytest.approx(value))
+
+
+@pytest.mark.parametrize("value", [1, 2, 999, 1500, 97_300, 86_400, 10**9])
+def test_a_printed_quantity_can_be_typed(value: int) -> None:
+    assert parse_size(size_text(value)) == pytest.approx(value, rel=0.01) and parse_size(count_text(value)) == value
+    assert parse_duration(duration_text(value)) == pytest.approx(value, rel=0.01)
 
 
 def test_a_count_of_one_is_singular() -> None:
@@ -71,8 +80,8 @@ def test_a_bare_duration_means_that_long_ago() -> None:
 @pytest.mark.parametrize(
     ("read", "text"),
     [
-        *((parse_size, text) for text in ("", "MB", "ten", "-5", "1e400", "9999999999TB", "1٣")),
-        *((parse_duration, text) for text in ("", "5", "h", "-1h", "5 years")),
+        *((parse_size, text) for text in ("", "MB", "ten", "-5", "1e400", "9999999999TB", "1,500 GB", "1,5", "1٣")),
+        *((parse_duration, text) for text in ("", "5", "h", "-1h", "5 years", "6 months", "1m 30")),
         *((parse_timestamp, text) for text in ("", "yesterday", "2026-13-01", "@", "@x", "1700000000123")),
     ],
 )

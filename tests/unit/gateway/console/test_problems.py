@@ -7,14 +7,17 @@ import pytest
 
 from admin.diagnosis.down_nodes import NodeStates
 from client.addresses import parse_addresses
+from client.errors import RefusedError
 from config.gateway import list_client_addresses
 from config.node_config import NodeConfig
 from gateway.console.doctor import Doctor
 from gateway.console.login import without_login
 from gateway.console.pages import Pages
+from gateway.console.problems import text_of
 from gateway.console.serving import app_of
 from gateway.console.user_context import ConsoleConfig, UserContext
 from gateway.console.viewer_address import choose_viewer_address
+from protocol.errors import ErrorCode
 from tests.support.asgi import ask
 from tests.unit.admin.diagnosis.healthy import broker, topic
 from tests.unit.admin.diagnosis.test_problems import with_stopped_node
@@ -95,3 +98,10 @@ def test_the_inter_broker_listener_comes_last_and_other_protocols_are_left_out()
         }
     )
     assert list_client_addresses(config, "PLAINTEXT") == [("localhost", 9092), ("node1", 19092)]
+
+
+def test_no_message_begins_with_an_error_code():
+    for code in ErrorCode:
+        assert code is ErrorCode.NONE or not text_of(RefusedError(code), "alice").startswith(code.name)
+    expected = "The group has members (NON_EMPTY_GROUP); stop its consumers first"
+    assert text_of(RefusedError(ErrorCode.NON_EMPTY_GROUP), "") == expected
