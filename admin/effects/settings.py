@@ -73,17 +73,20 @@ def predict_settings(client: Client, changes: Changes) -> Deletions:
     with client.timeout(TIMEOUT_S):
         outcomes = client.map_outcomes(lambda each: brokers[each].read_transitions(topics), brokers)
     known = {broker: each for broker, each in outcomes.items() if not isinstance(each, ClientError)}
+    failures = {broker: str(each) for broker, each in outcomes.items() if isinstance(each, ClientError)}
+    # The other brokers cannot show the effect of a broker's own settings.
+    unchecked = {broker for broker in failures if Resource(BROKER, str(broker)) in changes}
     lowers_default = has_defaults and (not known or any(brokers[each].lowers_defaults() for each in known))
     reader = LogReader(client)
-    failures = [str(each) for each in outcomes.values() if isinstance(each, ClientError)]
     reduced: dict[TopicPartition, list[_Transition]] = {}
     for topic in topics:
         seen = {broker: each[topic.name] for broker, each in known.items() if topic.name in each}
         reducing = {broker: each for broker, each in seen.items() if each.keeps_less}
+        is_unread = not seen and (lowers_default or Resource(TOPIC, topic.name) in changes)
         for partition in topic.partitions:
             key = TopicPartition(topic.name, partition.number)
-            if not seen and (lowers_default or Resource(TOPIC, topic.name) in changes):
-                reader.unknown[key] = failures[0] if failures else "this login has no right to read the settings"
+            if is_unread or unchecked.intersection(partition.replicas):
+                reader.unknown[key] = next(iter(failures.values()), "this login has no right to read the settings")
             elif found := [reducing[each] for each in seen.keys() & partition.replicas or seen if each in reducing]:
                 reduced[key] = found
     deletions = _predict_reductions(client, reader, reduced)

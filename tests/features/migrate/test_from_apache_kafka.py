@@ -174,7 +174,7 @@ def bring_back_deleted_topic(node, backup, topic):
     try:
         commands = blocks("fix/restore", "A deleted topic", "sh")[-1].replace("shop.orders", topic)
         for line in commands.replace("localhost:9192", rescue.start().bootstrap).splitlines()[1:]:
-            node.run(*line.split()[2:])
+            node.run(*line.split()[2:], "--yes")
     finally:
         rescue.kill()
 

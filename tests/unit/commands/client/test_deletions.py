@@ -9,6 +9,8 @@ from unittest.mock import patch
 import pytest
 
 from client.client import Client
+from client.configs import describe_configs
+from client.errors import UnreachableError
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC
 from protocol.messages.produce import ProduceResponse
 from protocol.records.builder import build_batch
@@ -209,6 +211,11 @@ def test_what_cannot_be_seen_is_named():
 def test_a_partition_without_a_leader_is_unknown_and_another_brokers_default_counts():
     cluster = PowerCluster(3)
 
+    def fail_at_second_broker(*arguments, to, **named):
+        if to == 2:
+            raise UnreachableError("timed out")
+        return describe_configs(*arguments, to=to, **named)
+
     async def test():
         await cluster.create("orders", [1, 2])
         await cluster.create("alone", [3])
@@ -217,6 +224,10 @@ def test_a_partition_without_a_leader_is_unknown_and_another_brokers_default_cou
         await check_question(cluster, "config unset topic orders retention.ms", older("7 days")[0])
         await succeed(cluster, "config set broker 2 log.retention.ms=90d")
         await check_question(cluster, "config unset topic orders retention.ms", NOTHING)
+        with patch("admin.effects.settings.describe_configs", fail_at_second_broker):
+            effect = await predict(cluster, "config set broker 2 log.retention.ms=1d")
+        assert {each["topic"] for each in effect["topics"] if each["unknown_partitions"]} >= {"orders", "events"}
+        assert "alone" not in str(effect)
         await cluster.crash(3)
         await cluster.until(lambda: not cluster.partition("alone").has_leader)
         await asyncio.sleep(1)
