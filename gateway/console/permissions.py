@@ -23,7 +23,7 @@ TIMEOUT_S: Final = 1.0
 """How long a silent broker delays a page."""
 
 
-class Need(NamedTuple):
+class NeededPermission(NamedTuple):
     """A permission that is enough for an action."""
 
     operation: Operation
@@ -33,25 +33,28 @@ class Need(NamedTuple):
     """The resource's name; None for any resource. In `NEEDS`, the parameter of the action's URL that has the name."""
 
 
-_SCHEMAS: Final = (Need(Operation.WRITE, "schemas"),)
-_ALTER_CLUSTER: Final = (Need(Operation.ALTER, "cluster"),)
-_CONFIGURE_CLUSTER: Final = (Need(Operation.ALTER_CONFIGS, "cluster"),)
-NEEDS: Final[Mapping[str, tuple[Need, ...]]] = {
-    "/new-topic": (Need(Operation.CREATE, "topic"), Need(Operation.CREATE, "cluster")),
-    "/topics/{topic}/delete": (Need(Operation.DELETE, "topic", "topic"), Need(Operation.DELETE, "cluster")),
-    "/topics/{topic}/empty": (Need(Operation.DELETE, "topic", "topic"),),
-    "/topics/{topic}/extend": (Need(Operation.ALTER, "topic", "topic"),),
-    "/topics/{topic}/setting": (Need(Operation.ALTER_CONFIGS, "topic", "topic"),),
-    "/topics/{topic}/produce": (Need(Operation.WRITE, "topic", "topic"),),
-    "/group/offsets": (Need(Operation.READ, "group", "id"),),
-    "/group/delete-offsets": (Need(Operation.DELETE, "group", "id"),),
-    "/group/replay": (Need(Operation.WRITE, "topic"),),
-    "/group/delete": (Need(Operation.DELETE, "group", "id"),),
+_SCHEMAS: Final = (NeededPermission(Operation.WRITE, "schemas"),)
+_ALTER_CLUSTER: Final = (NeededPermission(Operation.ALTER, "cluster"),)
+_CONFIGURE_CLUSTER: Final = (NeededPermission(Operation.ALTER_CONFIGS, "cluster"),)
+NEEDS: Final[Mapping[str, tuple[NeededPermission, ...]]] = {
+    "/new-topic": (NeededPermission(Operation.CREATE, "topic"), NeededPermission(Operation.CREATE, "cluster")),
+    "/topics/{topic}/delete": (
+        NeededPermission(Operation.DELETE, "topic", "topic"),
+        NeededPermission(Operation.DELETE, "cluster"),
+    ),
+    "/topics/{topic}/empty": (NeededPermission(Operation.DELETE, "topic", "topic"),),
+    "/topics/{topic}/extend": (NeededPermission(Operation.ALTER, "topic", "topic"),),
+    "/topics/{topic}/setting": (NeededPermission(Operation.ALTER_CONFIGS, "topic", "topic"),),
+    "/topics/{topic}/produce": (NeededPermission(Operation.WRITE, "topic", "topic"),),
+    "/group/offsets": (NeededPermission(Operation.READ, "group", "id"),),
+    "/group/delete-offsets": (NeededPermission(Operation.DELETE, "group", "id"),),
+    "/group/replay": (NeededPermission(Operation.WRITE, "topic"),),
+    "/group/delete": (NeededPermission(Operation.DELETE, "group", "id"),),
     "/schemas/new": _SCHEMAS,
     "/schemas/level": _SCHEMAS,
     "/schema/delete": _SCHEMAS,
-    "/transaction/abort": (Need(Operation.WRITE, "transactional-id", "id"),),
-    "/transactions/hanging/abort": (*_ALTER_CLUSTER, Need(Operation.CLUSTER_ACTION, "cluster")),
+    "/transaction/abort": (NeededPermission(Operation.WRITE, "transactional-id", "id"),),
+    "/transactions/hanging/abort": (*_ALTER_CLUSTER, NeededPermission(Operation.CLUSTER_ACTION, "cluster")),
     "/access/users/new": _ALTER_CLUSTER,
     "/access/users/password": _ALTER_CLUSTER,
     "/access/users/delete": _ALTER_CLUSTER,
@@ -63,11 +66,11 @@ NEEDS: Final[Mapping[str, tuple[Need, ...]]] = {
 """The permissions for each row of `changes/table.py`. One of them is enough."""
 _ROUTES: Final = [(compile_path(path)[0], needs) for path, needs in NEEDS.items()]
 
-PermissionCheck = Callable[[Need], bool | None]
+PermissionCheck = Callable[[NeededPermission], bool | None]
 """Whether one login has a permission, or None if that is unknown. Raises ClientError."""
 
 
-def check_need(clients: ClientPool, registry: Registry | None, need: Need) -> bool | None:
+def check_need(clients: ClientPool, registry: Registry | None, need: NeededPermission) -> bool | None:
     if need in _SCHEMAS:
         return None if registry is None else registry.may_change()
     name = CLUSTER_NAME if need.kind == "cluster" else need.name
@@ -80,14 +83,14 @@ class Offers:
 
     def __init__(self, check: PermissionCheck) -> None:
         self._check = check
-        self._known: dict[Need, bool | None] = {}
+        self._known: dict[NeededPermission, bool | None] = {}
         self._has_failed = False
 
     def __call__(self, url: str) -> bool:
         """Whether to show a link to the form at `url`."""
         return any(self._has(each) is not False for each in list_needs(url))
 
-    def _has(self, need: Need) -> bool | None:
+    def _has(self, need: NeededPermission) -> bool | None:
         if need not in self._known and not self._has_failed:
             try:
                 self._known[need] = self._check(need)
@@ -96,7 +99,7 @@ class Offers:
         return self._known.get(need)
 
 
-def list_needs(url: str) -> list[Need]:
+def list_needs(url: str) -> list[NeededPermission]:
     """Returns the permissions for the form at `url`, with the names that the URL gives."""
     parts = urlsplit(url)
     ((found, needs),) = ((found, needs) for route, needs in _ROUTES if (found := route.match(parts.path)))

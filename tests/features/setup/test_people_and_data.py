@@ -9,7 +9,7 @@ from client.addresses import Address
 from commands.setup.cluster_key import read_key
 from commands.setup.users import BUILT_IN_USERS, can_log_in
 from tests.features.setup.folder_hosts import folder_hosts
-from tests.features.setup.manual_operator import Operator
+from tests.features.setup.manual_operator import DEADLINE_S, Operator
 from tests.features.setup.recipes import AS_SHOP, FIRST, read_rows
 from tests.support.waiting import poll
 
@@ -94,7 +94,7 @@ def test_erased_data_leaves_the_disk_and_the_backup(operator):
         return operator.run(FIRST, f"set +e; {command}; true").split()
 
     def await_places(text, count):
-        poll(lambda: find(text), lambda found: len(found) == count, text, 50, 1)
+        poll(lambda: find(text), lambda found: len(found) == count, text, DEADLINE_S, 1)
 
     operator.run(
         FIRST,
@@ -114,7 +114,7 @@ def test_erased_data_leaves_the_disk_and_the_backup(operator):
     assert find("customer-4711"), "the last record of a partition stays, although it is a tombstone"
     operator.run(FIRST, "barnabas produce shop.customers 3-Ash-Street -k customer-4713")
     await_places("customer-4711", 0)
-    assert "customer-4711" not in operator.follow(PAGE, title, slice(2, None))
+    assert operator.follow(PAGE, title, slice(2, None), [("4711\n", "4711 || echo none\n")]) == "none\n"
     assert len(find("2-Oak-Street")) == 2
 
     operator.run(FIRST, "barnabas topic create shop.visits -p 1; barnabas produce shop.visits first-visit later-visit")

@@ -3,7 +3,7 @@
 from client.errors import UnreachableError
 from gateway.console.changes.table import CHANGES
 from gateway.console.pages import HERE
-from gateway.console.permissions import NEEDS, Need, Offers, list_needs
+from gateway.console.permissions import NEEDS, NeededPermission, Offers, list_needs
 from protocol.acls import Operation
 
 
@@ -16,10 +16,10 @@ def test_no_template_has_a_rule_of_its_own():
 
 
 def test_the_url_names_the_resource():
-    assert list_needs("/group/delete?id=a%2Fb+c") == [Need(Operation.DELETE, "group", "a/b c")]
-    assert list_needs("/group/delete?id=") == [Need(Operation.DELETE, "group", "")]
-    assert list_needs("/topics/a/produce") == [Need(Operation.WRITE, "topic", "a")]
-    assert list_needs("/topics/a/produce?like=0-1") == [Need(Operation.WRITE, "topic", None)]
+    assert list_needs("/group/delete?id=a%2Fb+c") == [NeededPermission(Operation.DELETE, "group", "a/b c")]
+    assert list_needs("/group/delete?id=") == [NeededPermission(Operation.DELETE, "group", "")]
+    assert list_needs("/topics/a/produce") == [NeededPermission(Operation.WRITE, "topic", "a")]
+    assert list_needs("/topics/a/produce?like=0-1") == [NeededPermission(Operation.WRITE, "topic", None)]
 
 
 def test_an_action_is_hidden_only_if_every_sufficient_permission_is_known_to_be_missing():
