@@ -151,6 +151,7 @@ registry schema-registry.properties
 rest -b localhost:9092 --override schema.registry.url=http://localhost:8081
 bundle
 topic trim orders --before 7d
+topic trim orders --read
 topic protect orders
 topic unprotect orders
 topic accept orders

@@ -37,6 +37,7 @@ from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_p
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
 from admin.diagnosis.probes import AT_ONCE, probe_all
+from admin.diagnosis.read_bytes import collect_read_bytes
 from admin.diagnosis.setups import SETUP_KEYS
 from admin.diagnosis.shared_machines import collect_shared_machines
 from admin.diagnosis.snapshot import (
@@ -344,6 +345,7 @@ class SnapshotCollector:
     def _ask_topic_settings(self, client: Client) -> None:
         self._ask_min_isr(client)
         self._ask_retention(client)
+        collect_read_bytes(client, self.snapshot)
 
     def _ask_retention(self, client: Client) -> None:
         snapshot = self.snapshot

@@ -305,6 +305,8 @@ class Topic(Struct):
     """The topic's own settings that affect durability. Collected only if `barnabas init` set up the cluster."""
     retention_ms: int | None = None
     """The topic's retention.ms. Collected only for a large topic whose retention alone decides what its disks keep."""
+    read_bytes: dict[int, int] = {}
+    """What `topic trim --read` would free at least on each broker. Collected like `retention_ms`, if space is short."""
 
 
 class Voter(Struct):

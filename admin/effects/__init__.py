@@ -5,6 +5,7 @@ all print the sentences of this package, and ask where it says so.
 |---|---|
 | deleting topics | `topics.predict_topic_deletion` |
 | trimming or emptying topics | `topics.plan_trim`, then `topics.predict_trim` |
+| trimming what has been read | `read_records.find_read_records`, then `read_records.predict_read_trim` |
 | the settings of topics, a broker or the cluster | `settings.predict_settings` |
 | moving or deleting the offsets of groups | `offsets.predict_moves`, `offsets.predict_deletions` |
 

@@ -127,6 +127,8 @@ class Deletions(NamedTuple):
     may_hide_topics: bool = False
     """Whether the change may also delete records of topics that the login cannot see."""
     notes: Sequence[str] = ()
+    details: Mapping[str, object] = {}
+    """Further fields for JSON."""
 
     @property
     def needs_confirmation(self) -> bool:
@@ -152,6 +154,7 @@ class Deletions(NamedTuple):
             "are_groups_known": self.readers.is_complete,
             "topics": [each.to_json() for each in self.topics],
             "sentences": self.describe(),
+            **self.details,
         }
 
 

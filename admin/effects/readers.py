@@ -11,7 +11,8 @@ from client.cluster import has_cluster_permission
 from client.coordinators import list_completely
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.group_offsets import committed_at, start_offsets_at
-from client.groups import SHARE, committed, list_groups_at
+from client.groups import CLASSIC, DEAD, EMPTY, SHARE, Listing, committed, list_groups_at
+from client.subscriptions import Subscriptions, ask_subscriptions
 from client.topics import find_hidden_topics
 from protocol.acls import Operation
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
@@ -21,6 +22,7 @@ from protocol.ids import TopicPartition
 TIMEOUT_S: Final = 10.0
 """How long a question waits for a broker. What is still missing then counts as unknown."""
 GROUPS_PER_REQUEST: Final = 500
+_STABLE: Final = "Stable"
 
 _Outcomes = Mapping[str, Mapping[TopicPartition, int | None] | ClientError]
 
@@ -38,6 +40,8 @@ class Readers(NamedTuple):
     """A permission, such as `describe cluster`, without which groups may be hidden from the login."""
     failure: str | None = None
     """Why some groups could not be read, such as a coordinator that does not respond."""
+    members: Mapping[str, Collection[str] | None] = {}
+    """The topics that each running group subscribes to, or None if they are unknown. Empty unless asked for."""
 
     @property
     def is_complete(self) -> bool:
@@ -50,17 +54,21 @@ class Readers(NamedTuple):
             yield f"Groups may be hidden, because this login has no right to {self.missing_permission}."
 
 
-def find_readers(client: Client, topics: Collection[str]) -> Readers:
+def find_readers(client: Client, topics: Collection[str], *, with_members: bool = False) -> Readers:
     """Returns the readers of the topics, sorted by id. Failures are part of the result, and are not raised.
 
-    A consumer without committed offsets is not seen, nor is one whose offsets have expired.
+    A consumer without committed offsets is seen only `with_members`. One whose offsets have expired is not seen.
     """
     wanted = frozenset(topics)
     found: dict[str, Reader] = {}
     errors: dict[str, ClientError] = {}
+    members: Subscriptions = {}
 
     def read_at(broker: int) -> None:
-        types = {each.id: each.type for each in list_groups_at(client, broker)}
+        listed = list_groups_at(client, broker)
+        if with_members:  # Before the offsets, or a member could commit and leave between the two.
+            members.update(_read_members(client, broker, listed))
+        types = {each.id: each.type for each in listed}
         for group, outcome in _read_offsets(client, broker, types, wanted):
             if not isinstance(outcome, ClientError):
                 if outcome:
@@ -82,7 +90,17 @@ def find_readers(client: Client, topics: Collection[str]) -> Readers:
             missing = missing or refusal.missing_permission
         else:
             failure = failure or f"group {group}: {refusal}"
-    return Readers([found[group] for group in sorted(found)], missing, failure)
+    return Readers([found[group] for group in sorted(found)], missing, failure, members)
+
+
+def _read_members(client: Client, broker: int, listed: Sequence[Listing]) -> Subscriptions:
+    running = {each.id: each for each in listed if each.reads_topics and each.state not in (EMPTY, DEAD)}
+    found = ask_subscriptions(client, broker, {group: each.type for group, each in running.items()})
+    # A classic group reports its members' topics only while it is stable.
+    return {
+        group: None if each.type == CLASSIC and each.state != _STABLE and not found.get(group) else found.get(group)
+        for group, each in running.items()
+    }
 
 
 def _find_missing_permission(client: Client) -> str | None:

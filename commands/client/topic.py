@@ -80,13 +80,14 @@ def add(parser: argparse.ArgumentParser) -> None:
         asks=True,
     )
     add_names(trim, "topic", _NAMES, count="+")
-    trim.add_argument(
+    limit = trim.add_mutually_exclusive_group(required=True)
+    limit.add_argument(
         "--before",
-        required=True,
         metavar="OFFSET|TIME",
         help="delete records before an offset, before a time (2026-01-31T09:30, or 7d for a week ago), or 'end' "
         "for all",
     )
+    limit.add_argument("--read", action="store_true", help="delete the records that every group and queue has read")
     trim.add_argument(
         "-p", "--partition", type=int, action="append", metavar="N", help="only of this partition (repeatable)"
     )
@@ -326,8 +327,11 @@ def _run_delete(options: argparse.Namespace) -> int:
 
 
 def _run_trim(options: argparse.Namespace) -> int:
-    from commands.client.topic_delete import parse_before, trim
+    from commands.client.topic_delete import parse_before, trim, trim_read
 
+    if options.read:
+        with client_of(options) as client:
+            return trim_read(client, _find_topics(client, options.names), options)
     before = parse_before(options)
     with client_of(options) as client:
         return trim(client, _find_topics(client, options.names), before, options)

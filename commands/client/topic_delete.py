@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from admin.effects.topics import plan_trim, predict_topic_deletion, predict_trim
+from admin.effects.topics import Trim, plan_trim, predict_topic_deletion, predict_trim
 from admin.offsets import CANNOT_TRIM_COMPACTED
 from admin.protection import refuse_protected
 from client.client import Client
@@ -89,6 +89,49 @@ def trim(client: Client, names: Sequence[str], before: int | _Timestamp | None, 
     question = f"Trim {describe_names(trimmed, 'topic')}?"
     if not review_deletions(options, lambda: predict_trim(client, plan, targets), question):
         return attempts.code
+    _delete_and_show(
+        client, plan, wanted, [each for each in partitions if each.topic not in refusals], attempts, options
+    )
+    return attempts.code
+
+
+def trim_read(client: Client, names: Sequence[str], options: argparse.Namespace) -> int:
+    from admin.effects.read_records import find_read_records, predict_read_trim
+
+    attempts, form = Attempts(), output_format(options)
+    refuse_protected(client, names, "trimmed")
+    found = find_read_records(client, _list_partitions(client, names, options.partition))
+    for name, reason in found.trim.refused.items():
+        attempts.fail(name, ClientError(reason))
+    for sentence in found.describe_holds():
+        note(sentence, form)
+    wanted, partitions = found.new_starts, sorted(found.holds)
+    trimmed = sorted({each.topic for each in wanted})
+    _warn_of_internal(trimmed)
+    question = f"Trim {describe_names(trimmed, 'topic')}?"
+    if not partitions or not review_deletions(options, lambda: predict_read_trim(client, found), question):
+        return attempts.code
+    if wanted and not options.yes:  # A group may have moved back, or appeared, while the question was waiting.
+        found = find_read_records(client, partitions)
+        shown, wanted = (
+            wanted,
+            {key: min(offset, wanted[key]) for key, offset in found.new_starts.items() if key in wanted},
+        )
+        if wanted != shown:
+            for sentence in ("Fewer records are deleted, because something has changed.", *found.describe_holds()):
+                note(sentence, form)
+    _delete_and_show(client, found.trim, wanted, partitions, attempts, options)
+    return attempts.code
+
+
+def _delete_and_show(
+    client: Client,
+    plan: Trim,
+    wanted: Offsets,
+    partitions: Sequence[TopicPartition],
+    attempts: Attempts,
+    options: argparse.Namespace,
+) -> None:
     starts, errors = delete_records(client, wanted) if wanted else ({}, {})
     by_policy = {key for key, error in errors.items() if error.code == ErrorCode.POLICY_VIOLATION}
     for name in sorted({each.topic for each in by_policy}):
@@ -103,10 +146,9 @@ def trim(client: Client, names: Sequence[str], before: int | _Timestamp | None, 
             "start_offset": starts.get(each, plan.starts[each]),
         }
         for each in partitions
-        if each not in errors and each.topic not in refusals
+        if each not in errors
     ]
     show(rows, _TRIM_COLUMNS, output_format(options))
-    return attempts.code
 
 
 def _list_partitions(client: Client, names: Collection[str], numbers: Collection[int] | None) -> list[TopicPartition]:

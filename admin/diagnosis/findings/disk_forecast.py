@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
-from admin.diagnosis.findings.disk_space import DAY_MS, advise_freeing
+from admin.diagnosis.findings.disk_space import DAY_MS, SOON_S, advise_freeing
 from admin.diagnosis.snapshot import Broker, Snapshot
 from common.quantities import duration_text
-
-SOON_S: Final = 3 * 86_400
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:

@@ -23,9 +23,9 @@ FIRST, SECOND = (TopicPartition("orders", each) for each in range(2))
 
 
 class Shop(TopicCluster):
-    def __init__(self, size=1):
+    def __init__(self, size=1, settings=None):
         partitions = {"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1"}
-        super().__init__(size, partitions)
+        super().__init__(size, partitions | (settings or {}))
 
     async def call(self, function, *arguments):
         def run():
@@ -50,8 +50,8 @@ class Shop(TopicCluster):
         return [each["offset"] for each in (await self.say(f"group export {group}")).rows]
 
 
-def with_shop(test, size=1):
-    shop = Shop(size)
+def with_shop(test, size=1, settings=None):
+    shop = Shop(size, settings)
 
     async def run():
         await shop.fill()
