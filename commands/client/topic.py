@@ -6,7 +6,6 @@ import argparse
 from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from admin.protection import list_protected
 from admin.settings import config_error_hints
 from client.client import Client
 from client.errors import RefusedError
@@ -114,6 +113,8 @@ _LIST_COLUMNS = (Column("topic"), Column("partitions", is_number=True), Column("
 
 
 def _run_list(options: argparse.Namespace) -> int:
+    from admin.protection import list_protected
+
     with client_of(options) as client:
         topics = {topic.name: topic for topic in all_topics(client)}
         protected = list_protected(client)

@@ -66,6 +66,9 @@ def test_the_commands_refuse_before_they_ask(proxy, run, topic):
     for line in (
         f"topic delete {topic}",
         f"topic trim {topic} --before end",
+        f"topic trim {topic} --read",
+        f"topic delete {topic} --dry-run",
+        f"config set topic {topic} retention.ms=1 --dry-run",
         f"topic alter {topic} -c retention.ms=1",
         f"topic alter {topic} --unset retention.ms",
         f"config set topic {topic} retention.ms=1",
