@@ -85,6 +85,8 @@ def route_of(change: FormAction, pages: Pages, submissions: Submissions) -> Rout
             problem=problem,
             form_id=secrets.token_urlsafe(),
             preview=preview,
+            # In `parts.html`, the names `preview` and `problem` are those of macros.
+            has_problem=bool(problem),
             preview_plan=preview.plan if preview else "",
             confirmation=confirmation,
             **values,

@@ -98,8 +98,9 @@ def set_level(context: RequestContext) -> str:
     return "/schemas" if subject is None else address("/schema", {"subject": subject})
 
 
-def deletion_form(context: RequestContext) -> Mapping[str, Any]:
-    return {"versions": context.serde.registry.versions(context.fields["subject"] or _subject(context.fields))}
+def preview_deletion(context: RequestContext) -> Preview:
+    versions = context.serde.registry.versions(context.fields["subject"] or _subject(context.fields))
+    return Preview(len(versions), ("subject", "version"), versions)
 
 
 def delete(context: RequestContext) -> str:

@@ -7,7 +7,6 @@ from typing import Final
 from gateway.console.changes import acls, groups, quotas, records, schemas, topics, transactions, users
 from gateway.console.changes.change import FormAction, no_context
 from gateway.console.views.topics import before_deletion
-from gateway.console.views.transactions import one_transaction
 
 CHANGES: Final = (
     FormAction("/new-topic", "topics/new.html", no_context, topics.create, "created"),
@@ -43,14 +42,25 @@ CHANGES: Final = (
         "deleted",
         groups.preview_offsets_deletion,
     ),
-    FormAction("/group/replay", "groups/replay.html", groups.replay_form, groups.replay, "replayed"),
+    FormAction(
+        "/group/replay", "groups/replay.html", groups.one_group, groups.replay, "replayed", groups.preview_replay
+    ),
     FormAction(
         "/group/delete", "groups/delete.html", groups.one_group, groups.delete, "deleted", groups.preview_deletion
     ),
     FormAction("/schemas/new", "schemas/new.html", schemas.draft, schemas.register, "saved", schemas.check),
     FormAction("/schemas/level", "schemas/level.html", schemas.level, schemas.set_level, "saved"),
-    FormAction("/schema/delete", "schemas/delete.html", schemas.deletion_form, schemas.delete, "deleted"),
-    FormAction("/transaction/abort", "transactions/abort.html", one_transaction, transactions.abort, "aborted"),
+    FormAction(
+        "/schema/delete", "schemas/delete.html", no_context, schemas.delete, "deleted", schemas.preview_deletion
+    ),
+    FormAction(
+        "/transaction/abort",
+        "transactions/abort.html",
+        no_context,
+        transactions.abort,
+        "aborted",
+        transactions.preview_abort,
+    ),
     FormAction(
         "/transactions/hanging/abort",
         "transactions/abort_hanging.html",

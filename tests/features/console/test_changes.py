@@ -175,6 +175,9 @@ def test_schemas_are_checked_and_guard_their_topic(served: Served, tmp_path) -> 
         assert checked.confirm(subject="typed-value", schema='"string"').page.status == 303
         refused = send(app, "/schemas/new", subject="typed-value", schema='"int"')
         assert "not compatible" in refused.text and "errorType" not in refused.text and "oldSchema" not in refused.text
+        old = open_form(app, "/schema/delete?subject=typed-value")
+        registry.register("typed-value", {"schema": '["string", "null"]'})
+        assert "Nothing was changed" in old.confirm().page.text
 
         send(app, "/topics/untyped/produce", value="plain")
         again = {**filled(app, "/topics/untyped/produce?like=0-0"), "to": "typed"}
