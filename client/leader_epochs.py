@@ -7,11 +7,11 @@ SubscriptionState.maybeCompleteValidation, Metadata.updateLatestMetadata.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from client.client import Client
 from client.errors import RefusedError, UnsupportedApiError
-from client.offsets import CLIENT, UNKNOWN
+from client.offsets import CLIENT, UNKNOWN, Offsets, leaders
 from protocol.constants import NO_EPOCH
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid, by_topic
@@ -111,3 +111,15 @@ class LeaderEpochs:
             for topic, numbers in by_topic(partitions).items()
         ]
         return make(replica_id=CLIENT, topics=topics)
+
+
+def find_epoch_ends(client: Client, epochs: Mapping[TopicPartition, int]) -> Offsets:
+    """Returns the offset at which a leader epoch ends in each partition. Leaves out those whose leader cannot tell."""
+    known = LeaderEpochs()
+    by_leader: dict[int, list[TopicPartition]] = {}
+    for partition, leader in leaders(client, {each.topic for each in epochs}).items():
+        if leader is not None and partition in epochs:
+            known.seek(partition, epochs[partition])
+            by_leader.setdefault(leader, []).append(partition)
+    found = client.map(lambda leader: known.validate(client, leader, by_leader[leader]), by_leader)
+    return {partition: end for ends in found for partition, end in ends.items() if end != UNKNOWN}

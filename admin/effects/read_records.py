@@ -19,6 +19,7 @@ from admin.effects.topics import Trim, plan_trim, predict_trim
 from client.client import Client
 from client.errors import ClientError
 from client.groups import SHARE
+from client.leader_epochs import find_epoch_ends
 from client.offsets import Offsets, leaders, offsets_at
 from client.share_groups import start_offsets
 from common.listing import NAMED_MAX, some_of
@@ -110,7 +111,7 @@ def find_read_records(client: Client, partitions: Collection[TopicPartition]) ->
     trim = plan_trim(client, partitions)
     stable = offsets_at(client, trim.ends, LATEST, isolation=READ_COMMITTED)
     readers = readers._replace(
-        groups=list(client.map(lambda each: _add_finished(client, each, stable), readers.groups))
+        groups=list(client.map(lambda each: _correct_queue(client, each, trim.ends, stable), readers.groups))
     )
     letters = {each.id: _find_needed(client, each.id, trim.starts) for each in readers.groups if each.type == SHARE}
     wanted = {key: end for key, end in trim.ends.items() if key.topic not in trim.refused}
@@ -171,20 +172,29 @@ def choose_holds(
     return {partition: min(list_holds(partition), key=lambda each: each.offset) for partition in ends}
 
 
-def _add_finished(client: Client, reader: Reader, ends: Offsets) -> Reader:
-    """Advances a queue to the `ends`, which were read before, in the partitions in which it now has no lag.
+def _correct_queue(client: Client, reader: Reader, ends: Offsets, stable: Offsets) -> Reader:
+    """Returns a reader with the offsets before which it has really finished. The log offsets must be older.
 
-    The stored start offset moves only with the next acknowledgement, so that of an idle queue stays behind for ever.
+    A queue's stored start offset moves only with the next acknowledgement, so without lag, it has reached the end. And
+    if a log has lost records, the offset is repaired only when a worker fetches. But the queue cannot have had records
+    that were written after its stored leader epoch.
     """
     if reader.type != SHARE:
         return reader
-    idle = {key for key, each in start_offsets(client, reader.id).items() if each is not None and each.lag == 0}
-    finished = {
-        key: max(offset, ends[key])
-        for key, offset in reader.offsets.items()
-        if offset is not None and key in idle and key in ends
+    positions = {
+        key: each for key, each in start_offsets(client, reader.id).items() if key in ends and each is not None
     }
-    return reader._replace(offsets={**reader.offsets, **finished})
+    epoch_ends = find_epoch_ends(client, {key: max(each.leader_epoch, 0) for key, each in positions.items()})
+
+    def correct(key: TopicPartition, earlier: int | None) -> int | None:
+        if earlier is None or key not in ends or earlier > ends[key]:
+            return earlier
+        if key not in epoch_ends:
+            return None
+        offset = min(earlier, positions[key].offset)
+        return min(max(offset, stable[key]) if positions[key].lag == 0 else offset, epoch_ends[key])
+
+    return reader._replace(offsets={key: correct(key, each) for key, each in reader.offsets.items()})
 
 
 def _find_needed(client: Client, queue: str, starts: Offsets) -> Offsets | ClientError:

@@ -14,6 +14,7 @@ from client.groups import CLASSIC, SHARE, commit
 from client.producer import NewRecord, Producer
 from client.share_consumer import Acknowledgement, ShareConsumer
 from client.share_groups import alter_start_offsets
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC
 from protocol.ids import TopicPartition
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.produce import ProduceResponse
@@ -22,6 +23,7 @@ from protocol.records.record import Record
 from tests.support.hanging_transaction import UNVERIFIED, VERSION
 from tests.support.queues import queue_with_dead_letters, reject_all
 from tests.support.secured_cluster import AUTHORIZER
+from tests.support.virtual_cluster import DATA
 from tests.support.virtual_commands import suspend_for
 from tests.support.virtual_consumers import ClassicConsumer, ModernConsumer
 from tests.unit.broker.mini_node import produce_request
@@ -92,6 +94,31 @@ def test_an_idle_queue_holds_back_only_the_partitions_with_unfinished_records():
         assert "has not finished up to" not in (await shop.say(f"{TRIM} --dry-run")).stderr
         assert "The queue jobs holds back 10 records" in (await shop.say(f"{TRIM} -y")).stderr
         assert read_starts(shop) == [30, 0]
+
+    with_shop(test)
+
+
+def test_a_queue_has_not_read_the_records_that_replace_lost_ones():
+    async def test(shop):
+        (machine,) = shop.machines
+        await shop.say("group delete billing -y")
+        await shop.say("group seek jobs --share -t orders --to start -y")
+        await asyncio.sleep(5)
+        machine.disk.write_back("/")
+        for _ in range(5):
+            await shop.produce("orders")
+        await shop.say("group seek jobs --share -t orders --to end -y")
+        machine.disk.write_back(f"{DATA}/{SHARE_STATE_TOPIC}-0")
+        machine.disk.write_back(f"{DATA}/{GROUP_METADATA_TOPIC}-0")
+        machine.end(with_power=False)
+        await asyncio.sleep(1)
+        await shop.start(machine)
+        await asyncio.sleep(30)
+        for _ in range(5):
+            assert not await shop.produce("orders")
+        assert await shop.export("jobs") == [35, 10]
+        assert "The queue jobs holds back 5 records" in (await shop.say(f"{TRIM} -y")).stderr
+        assert read_starts(shop) == [30, 10]
 
     with_shop(test)
 
