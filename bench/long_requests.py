@@ -2,28 +2,36 @@
 
 One node has 5,000 topics of two partitions, and 5,000 groups, of which a fifth have a member. Each row is the longest
 iteration of the node's event loop, in CPU time, during one request and the work that follows it. The row also names the
-functions in which that iteration spent its time. The exit status is 1 if a row exceeds 100 ms.
+functions in which that iteration spent its time. The exit status is 1 if a row exceeds 100 ms, or 50 ms for the
+list of connections.
 """
 
 from __future__ import annotations
 
 import argparse
 import random
+import resource
+import socket
 import sys
 import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from string import ascii_lowercase
 from typing import Any, Final
 
+from admin.connections import list_connections
 from bench.backup import WatchedNode, report, running
 from bench.watched_turns import FILE, TOLD_S
 from broker.environment.error_counts import ErrorCounts, error_counting
 from broker.environment.time_slicing import slices
+from client.addresses import parse_addresses
+from client.client import Client
 from protocol.apis import response_class
+from protocol.messages.api_versions import ApiVersionsRequest
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.delete_records import DeleteRecordsRequest
@@ -38,9 +46,12 @@ from protocol.records.compression import CompressionType
 from protocol.records.record import Record
 from protocol.schema import Message
 from tests.support.waiting import DEADLINE_MS, NEVER_MS, poll
-from tests.support.wire import api_key, ask
+from tests.support.wire import api_key, ask, frame, receive
 
 LIMIT_MS: Final = 100
+CONNECTIONS_LIMIT_MS: Final = 50
+CONNECTIONS: Final = 9000
+CONNECTIONS_ROW: Final = "`cluster connections`"
 TOPICS: Final = 5000
 PARTITIONS: Final = 2
 COMPRESSED_PARTITIONS: Final = 100
@@ -115,6 +126,24 @@ class Requests:
         topics = [DeleteRecordsRequest.DeleteRecordsTopic(name=name, partitions=ends) for name in names]
         self.send(DeleteRecordsRequest(topics=topics, timeout_ms=DEADLINE_MS), 2)
 
+    @contextmanager
+    def keep_connections(self, count: int) -> Iterator[None]:
+        """Opens connections that each have another client id."""
+        _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+        with suppress(ValueError):  # macOS reports no limit, and refuses to set that.
+            resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+        request = ApiVersionsRequest(client_software_name="bench", client_software_version="1")
+        with ExitStack() as stack:
+            for number in range(count):
+                connection = stack.enter_context(socket.create_connection(parse_addresses(self._bootstrap)[0]))
+                connection.sendall(frame(request, 3, client_id=f"application-{number}"))
+                receive(connection)
+            yield
+
+    def list_connections(self, count: int) -> None:
+        with Client(parse_addresses(self._bootstrap)) as client:
+            assert sum(each.library == "bench" for each in list_connections(client).connections) == count
+
 
 def _find_errors(response: Message) -> list[int]:
     counts: ErrorCounts = defaultdict(int)
@@ -128,6 +157,9 @@ def prepare_rows(requests: Requests, scale: float) -> Iterator[tuple[str, Callab
     tables = ["".join(chance.choices(ascii_lowercase, k=13)) for _ in range(round(TOPICS * scale))]
     names = [f"db{number % 20}.{table}" for number, table in enumerate(tables)]
     listed, compressed = tables[::5], round(COMPRESSED_PARTITIONS * scale)
+    count = round(CONNECTIONS * scale)
+    with requests.keep_connections(count):
+        yield f"{CONNECTIONS_ROW} with {count:,} connections", partial(requests.list_connections, count)
     requests.create_topics(names, PARTITIONS)
     requests.create_topics(["logs"], compressed)
     requests.produce(["logs"], 1, b"value")  # A node's first Produce request only loads the fast path.
@@ -172,11 +204,13 @@ def measure(directory: Path, scale: float, is_durable: bool, settle_s: float = S
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.long_requests", description=__doc__)
-    parser.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of topics and groups")
+    parser.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of things")
     parser.add_argument("--durable", action="store_true", help="the node syncs every write")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        return int(max(measure(Path(directory), options.scale, options.durable).values()) > LIMIT_MS)
+        longest_ms = measure(Path(directory), options.scale, options.durable)
+    limits_ms = {row: CONNECTIONS_LIMIT_MS if CONNECTIONS_ROW in row else LIMIT_MS for row in longest_ms}
+    return int(any(longest_ms[row] > limit for row, limit in limits_ms.items()))
 
 
 if __name__ == "__main__":

@@ -124,6 +124,8 @@ cluster health
 cluster health --wait 60s
 cluster can-stop 2 --wait --timeout 10m
 cluster dirs
+cluster connections
+cluster connections shop --each
 cluster elect
 cluster scrub --throttle 50MB
 cluster differences

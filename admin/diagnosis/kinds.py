@@ -359,7 +359,7 @@ LOGIN_REFUSED: Final = _declare(
     "login-refused",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "An application [keeps failing](../fix/refusals.md) to log in.",
+    "An application [keeps failing](../fix/refusals.md) to log in. A warning if its user was deleted.",
     impact=Impact.APPLICATION,
     headline="an application cannot log in",
     alerts="RefusedOrDropped",

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from broker.api.handlers.context import NodeServices
     from broker.network.server.connection import Connection
     from broker.network.server.listeners import Server
+    from broker.security.deleted_users import DeletedUsers
     from broker.security.origin import Origin
 
 CRASH_PERIODS: Final = 4
@@ -38,17 +39,18 @@ _USES: Final = (Operation.READ, Operation.WRITE)
 
 
 class RefusalMonitor:
-    def __init__(self, node: NodeServices, server: Server) -> None:
+    def __init__(self, node: NodeServices, server: Server, deleted_users: DeletedUsers) -> None:
         self._node = node
         self._table = node.refusals
         self._server = server
+        self._deleted_users = deleted_users
 
     # Recording.
 
     def add_login(self, connection: Connection) -> None:
         """Records a failed login.
 
-        If no such user exists, the user name is left out. The name might be a password that was typed into the wrong
+        The login of an unknown user is left out, because the name might be a password that was typed into the wrong
         field.
         """
         login = connection.login.authentication
@@ -58,8 +60,19 @@ class RefusalMonitor:
             error = ErrorCode.UNSUPPORTED_SASL_MECHANISM
             key = RefusalKey(RefusalKind.INVALID, name=login.refused_mechanism, error=error)
             self._table.add(key, address=connection.client_host)
-        elif user := login.find_existing_user(self._node.metadata.image.scram.credentials):
-            self._table.add(RefusalKey(RefusalKind.LOGIN, f"User:{user}"), address=connection.client_host)
+        elif user := login.find_known_user(self._is_known):
+            key = _login_key(user)
+            is_deleted = login.is_scram and not self._find_iterations(key)
+            self._table.add(key, address=connection.client_host, detail="deleted" if is_deleted else "")
+
+    def _is_known(self, user: str) -> bool:
+        """Whether a name is that of a SCRAM user, for either mechanism, or of a recently deleted one.
+
+        A deleted user stays known for as long as its logins keep failing. Otherwise the problem would look solved after
+        a day.
+        """
+        key = _login_key(user)
+        return bool(self._find_iterations(key)) or user in self._deleted_users or self._table.is_problem(key)
 
     def add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
         if not denials.is_relevant(origin.api_key, operation, resource, name):
@@ -169,3 +182,7 @@ class RefusalMonitor:
                 pattern_type = PatternType(acl.pattern_type)
                 found.append(DenyAcl(acl.principal, Operation(acl.operation), acl.resource_name, pattern_type))
         return tuple(dict.fromkeys(found))
+
+
+def _login_key(user: str) -> RefusalKey:
+    return RefusalKey(RefusalKind.LOGIN, f"User:{user}")

@@ -9,7 +9,7 @@ Counterpart: SaslServerAuthenticator (KIP-43, KIP-152, KIP-368).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
 from broker.security.mechanisms import (
@@ -22,7 +22,6 @@ from broker.security.mechanisms import (
     UsedCredential,
 )
 from protocol.errors import ErrorCode
-from protocol.sasl.scram import MECHANISMS
 
 RENEWAL_PAUSE_S: Final = 1.0
 """The minimum interval between re-authentications."""
@@ -101,6 +100,10 @@ class Login:
         return self._mechanism is not None
 
     @property
+    def is_scram(self) -> bool:
+        return isinstance(self._server, ScramServer)
+
+    @property
     def credential(self) -> UsedCredential | None:
         return self._server.credential if isinstance(self._server, ScramServer) else None
 
@@ -115,14 +118,11 @@ class Login:
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)
 
-    def find_existing_user(self, scram_users: Container[tuple[int, str]]) -> str | None:
-        """Returns the user name from a failed login if that user exists, and otherwise None.
-
-        A SCRAM user counts as existing if it has a credential for either SCRAM mechanism.
-        """
+    def find_known_user(self, is_scram_user: Callable[[str], bool]) -> str | None:
+        """Returns the user name from a failed login if it is known to be a user's name, and otherwise None."""
         server = self._server
         if isinstance(server, ScramServer) and (name := server.refused_user):
-            return name if any((each.type, name) in scram_users for each in MECHANISMS.values()) else None
+            return name if is_scram_user(name) else None
         return server.refused_user if isinstance(server, PlainServer) else None
 
     def handshake(self, mechanism: str, version: int) -> ErrorCode:

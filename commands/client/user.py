@@ -13,7 +13,7 @@ from client.name_matching import match_names
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.terminal.questions import ask, confirm, describe_names
-from commands.terminal.rows import Column, show, warn
+from commands.terminal.rows import Column, Row, show, warn
 from common.escaping import escape
 from common.exits import OK
 
@@ -27,7 +27,7 @@ _RESULTS: Final = (Column("user"), Column("result"))
 
 def add(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
-    listing = add_action(actions, "list", list_users, "list users and their SCRAM mechanisms")
+    listing = add_action(actions, "list", list_users, "list users, their SCRAM mechanisms and who is connected")
     add_names(listing, "user", "a name, or a pattern (default: all)", count="*")
 
     create = add_action(actions, "create", create_user, "create a user with a password")
@@ -52,12 +52,21 @@ def add(parser: argparse.ArgumentParser) -> None:
 
 
 def list_users(options: argparse.Namespace) -> int:
+    from admin.connections import list_if_permitted
     from client.users import describe_passwords
 
     with client_of(options) as client:
         users = describe_passwords(client)
-    rows = ({"user": name, "mechanisms": sorted(users[name])} for name in match_names(options.names, users, "user"))
-    show(rows, (Column("user"), Column("mechanisms")), output_format(options))
+        names = match_names(options.names, users, "user")
+        found = list_if_permitted(client) if names else None
+    rows: list[Row] = [{"user": name, "mechanisms": sorted(users[name])} for name in names]
+    columns = [Column("user"), Column("mechanisms")]
+    if found is not None:
+        counts = found.count_by_user(names)
+        rows = [{**row, **counts[name]._asdict()} for name, row in zip(names, rows, strict=True)]
+        columns.append(Column("connections", of_row=lambda row: counts[str(row["user"])].describe(), min_width=16))
+    show(rows, columns, output_format(options))
+    warn(*found.gaps if found else ())
     return OK
 
 
@@ -76,6 +85,7 @@ def create_user(options: argparse.Namespace) -> int:
 
 
 def change_password(options: argparse.Namespace) -> int:
+    from admin.connections import describe_lockouts
     from admin.revocation import check_not_built_in, describe_open_sessions
     from client.users import describe_passwords
 
@@ -83,13 +93,14 @@ def change_password(options: argparse.Namespace) -> int:
         users = describe_passwords(client)
         (name,) = match_names([options.name], users, "user")
         check_not_built_in(client, name)
-        warn(*describe_open_sessions(client))
+        warn(*describe_lockouts(client, [name]), *describe_open_sessions(client))
         _set_password(client, options, sorted(users[name]))
     show([{"user": name, "result": "has a new password"}], _RESULTS, output_format(options))
     return OK
 
 
 def delete_users(options: argparse.Namespace) -> int:
+    from admin.connections import describe_lockouts
     from admin.revocation import check_not_built_in, describe_open_sessions
     from admin.user_leftovers import find_leftovers
     from client.users import alter_passwords, describe_passwords
@@ -99,6 +110,7 @@ def delete_users(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         users = describe_passwords(client)
         names = match_names(options.names, users, "user")
+        warn(*describe_lockouts(client, names, is_deletion=True))
         confirm(f"Delete {describe_names(names, 'user')}?", options.yes)
         # With --yes alone they stay: a script may delete a user and create it again, and expect the same access.
         leftovers = find_leftovers(client, names) if options.with_acls or not options.yes else []

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from admin.acl_syntax import kind_word, name_word, operation_word
+from admin.connections import describe_lockouts
 from admin.ineffective_acls import AclChecker
 from admin.logins import has_logins
 from admin.quotas import find_ineffective_names, format_entity, format_quota
@@ -59,6 +60,8 @@ def plan_users(client: Client, users: Mapping[str, User], plan: Plan, *, updates
                 check_not_built_in(client, name)
             if iterations:
                 passwords.append(partial(_set_password, client, name, user.read_password(), iterations))
+    if updates_passwords:
+        plan.warnings += describe_lockouts(client, users.keys() & existing.keys())
     if passwords:
         plan.steps.append(partial(client.gather, *passwords))
     if len(plan.changes) > count:

@@ -17,6 +17,7 @@ from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
 from fsck.checks.findings import Finding, FindingKind
 from fsck.repairs.directory import CHECKPOINTS
 from protocol.extensions.files import (
+    DELETED_USERS,
     REMOVED_TOMBSTONES,
     REPAIR_ARCHIVE_PREFIX,
     RUN_STATE,
@@ -34,6 +35,7 @@ _KNOWN: Final = frozenset(
         CLEAN_SHUTDOWN,
         LOCK,
         BOOTSTRAP_CHECKPOINT,
+        DELETED_USERS,
         REMOVED_TOMBSTONES,
         RUN_STATE,
         SCRUB_STATE,

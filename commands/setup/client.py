@@ -12,6 +12,7 @@ from typing import Final
 
 from admin.acl_rules import Rule, build_acls, describe_rules, find_rules
 from admin.acl_syntax import covers, parse_pattern
+from admin.connections import describe_lockouts
 from admin.effects.readers import find_readers
 from admin.generated_passwords import is_generated_password
 from admin.revocation import describe_open_sessions
@@ -77,6 +78,8 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
         text = f"Replace the password of {name}" if exists else f"Create the user {name}"
         plan.add(text, lambda: users.set_password(client, name, password))
     plan.add("Log in at each node", lambda: users.wait_for_login(access.brokers, access.ca, name, password))
+    if exists and options.new_password:
+        warn(*describe_lockouts(client, [name]))
     if options.register_schemas:
         warn(f"--register-schemas covers all subjects: {name} can also change and delete other applications' schemas")
     if down := [each.id for each in cluster.members.values() if not each.is_serving]:

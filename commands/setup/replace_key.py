@@ -13,6 +13,7 @@ import argparse
 import os
 from pathlib import Path
 
+from admin.connections import describe_lockouts
 from admin.revocation import REVOCATION_KEY
 from client.client import Client
 from client.errors import ClientError
@@ -114,7 +115,8 @@ def _plan_new_key(
             _print_users(client)
         installation.write(installation.next_key, key.encode())
 
-    plan.add(f"Replace the passwords of {', '.join([*passwords, *users.BUILT_IN_USERS])}", replace_passwords)
+    names = [*passwords, *users.BUILT_IN_USERS]
+    plan.add(f"Replace the passwords of {', '.join(names)}", replace_passwords, describe_lockouts(client, names))
     down = "".join(
         f"Node {each.id} does not respond; if it has a new key already, answer no, and use that with --key. "
         for each in cluster.members.values()

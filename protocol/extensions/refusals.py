@@ -117,4 +117,6 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
 
     This is either the coordinator's error message, or a value that conflicts with the member's settings, such as the
     other members' assignors.
+
+    For a failed login, it is `deleted` if the user had been deleted, and otherwise empty.
     """

@@ -128,7 +128,12 @@ def describe_refusals(
     for (kind, owner, is_of_offsets), alike in sorted(related.items()):
         key = alike[0].key
         found = kinds.find_kind(kind, like=kinds.REQUESTS_INVALID)
-        if kind is RefusalKind.LOGIN:
+        severity = Severity.NOTE
+        if kind is RefusalKind.LOGIN and _is_user_deleted(alike):
+            # A script that changes a password ends with the deletion, and must be able to see that it has failed.
+            severity = Severity.WARNING
+            text, remedy = _describe_deleted_user(alike, command, has_client_folders)
+        elif kind is RefusalKind.LOGIN:
             text, remedy = _describe_logins(alike, command, has_client_folders)
         elif is_of_offsets:
             found = kinds.OFFSETS_EXPIRED
@@ -142,7 +147,7 @@ def describe_refusals(
                 found = kinds.MEMBER_REJECTED_RECENTLY
         yield Finding(
             found,
-            Severity.NOTE,
+            severity,
             f"{text}, last {duration_text(min(each.last_age_s for each in alike))} ago",
             remedy,
             owner,
@@ -168,9 +173,13 @@ def _list_remedies(remedies: Sequence[str]) -> Advice:
     return join_steps(*(f"{each}." for each in others), last)
 
 
+def _describe_attempts(rows: Sequence[Refusal]) -> str:
+    return f"has failed to log in {_count(rows)} from {some(sorted({each.address for each in rows}))}"
+
+
 def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_client_folders: bool) -> _Description:
     user = _name_user(rows)
-    text = f"the user {user} has failed to log in {_count(rows)} from {some(sorted({each.address for each in rows}))}"
+    text = f"the user {user} {_describe_attempts(rows)}"
     remedy: Advice = "give that application the user's current password and SASL mechanism, and restart it"
     if user in (ADMIN_USER, REGISTRY_USER):
         return text, remedy  # The nodes' own files have these passwords too.
@@ -189,6 +198,25 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
     lost = "If the password is lost, make a new one for all applications of this user"
     renew = advise(lost, by_client if has_client_folders and is_generated_password(iterations) else by_hand)
     return text, join_steps(remedy, renew)
+
+
+def _is_user_deleted(rows: Sequence[Refusal]) -> bool:
+    """Whether the user of these failed logins had been deleted, and has not been created again."""
+    return any(each.detail and not each.scram_iterations for each in rows)
+
+
+def _describe_deleted_user(
+    rows: Sequence[Refusal], command: CommandFormatter, has_client_folders: bool
+) -> _Description:
+    user = _name_user(rows)
+    by_hand = chain_changes(command("user", "create", names=[user]))
+    return f"the deleted user {user} {_describe_attempts(rows)}", join_steps(
+        "give that application the login that has replaced this user and restart it, or stop it.",
+        advise(
+            "If the deletion was a mistake, create the user again, and give the application its new password",
+            as_root(f"barnabas client {shell_quote(user)}") if has_client_folders else by_hand,
+        ),
+    )
 
 
 def _describe_denials(rows: Sequence[Refusal], command: CommandFormatter) -> _Description:

@@ -9,6 +9,7 @@ expects. The client bootstraps again if it has reached a different cluster or br
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
@@ -27,7 +28,14 @@ _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
 """The API keys for client metrics (KIP-714). If the node exposes no metrics, these APIs are not advertised, so that
 clients do not start pushing metrics.
 """
-_PRIVATE_CLIENT_IDS: Final = (apis.PRIVATE_CLIENT_ID, ADMIN_CALLS_CLIENT_ID, MIGRATION_CLIENT_ID)
+_PRIVATE_API: Final[dict[str | None, Callable[[NodeServices], bool]]] = {
+    apis.PRIVATE_CLIENT_ID: lambda node: True,
+    ADMIN_CALLS_CLIENT_ID: lambda node: True,
+    MIGRATION_CLIENT_ID: lambda node: True,
+    apis.BACKUP_CLIENT_ID: lambda node: node.backup is not None,
+    apis.SERIES_CLIENT_ID: lambda node: node.config.barnabas_series_interval_ms > 0,
+}
+"""The client ids to which a broker offers the private API, each with the condition for that."""
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 ApiRanges = tuple[tuple[int, int, int], ...]
@@ -51,9 +59,7 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
     levels, epoch = node.metadata.finalized_features()
     if isinstance(node, NodeServices):
-        is_for_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
-        is_for_series = node.config.barnabas_series_interval_ms > 0 and context.client_id == apis.SERIES_CLIENT_ID
-        has_private_api = is_for_backup or is_for_series or context.client_id in _PRIVATE_CLIENT_IDS
+        has_private_api = context.client_id in _PRIVATE_API and _PRIVATE_API[context.client_id](node)
     else:
         has_private_api = request.client_software_name == apis.NODE_SOFTWARE
     served = (*node.apis, BACKUP_API.advertised) if has_private_api else node.apis

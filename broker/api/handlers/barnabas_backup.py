@@ -23,6 +23,7 @@ CLIENT_CALL_BYTES_MAX: Final = 1 << 16
 The calls in `_CLIENT_CALLS` do not need that permission, so they must fit within this size.
 """
 _CLIENT_CALLS: Final[dict[str, tuple[str, Operation | None]]] = {
+    "ListConnections": ("list_connections", Operation.ALTER),
     "ReadSeries": ("read_series", None),
     "CheckPermission": ("check_permission", None),
 }

@@ -12,6 +12,7 @@ from typing import Any
 from broker.api.handlers.context import AnyContext
 from broker.network.server.login_steps import find_or_begin_authentication, refuse_login
 from protocol.errors import ErrorCode
+from protocol.extensions.connections_call import CLAIM_CHARACTERS_MAX
 from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 
@@ -22,6 +23,7 @@ def handle(
     login = find_or_begin_authentication(connection)
     if login is None:
         return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
+    connection.client_id = (context.client_id or "")[:CLAIM_CHARACTERS_MAX]
     code = login.handshake(request.mechanism, context.api_version)
     response = SaslHandshakeResponse(error_code=code, mechanisms=list(connection.security.mechanisms))
     if code == ErrorCode.NONE:

@@ -37,6 +37,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         "--throttle", type=parse_size, metavar="SIZE", help="the maximum bytes per second for each broker, such as 50MB"
     )
 
+    _add_connections(actions)
     _add_differences(actions)
     _add_can_stop(actions)
     add_balance_actions(actions, _run)
@@ -67,6 +68,21 @@ def add(parser: argparse.ArgumentParser) -> None:
         help="such as metadata.version=4.4 (default: all to the highest)",
     )
     upgrade.add_argument("--dry-run", action="store_true", help="only show the levels that would be raised")
+
+
+def _add_connections(actions: Actions) -> None:
+    connections = add_action(
+        actions, "connections", _run, "list the connected applications (exit code 1 if a broker is missing)"
+    )
+    add_names(connections, "user", "only these users: names or patterns (default: all)", count="*")
+    for option, text in (("--client-id", "client id"), ("--address", "IP address")):
+        connections.add_argument(
+            option, action="append", default=[], metavar="PATTERN", help=f"only this {text}; can be repeated"
+        )
+    connections.add_argument("--each", action="store_true", help="show a row for each connection")
+    connections.add_argument(
+        "--all", action="store_true", help="include the nodes, the administrators' tools and this command"
+    )
 
 
 def _add_differences(actions: Actions) -> None:
@@ -165,6 +181,8 @@ def _run(options: argparse.Namespace) -> int:
             from commands.client.operations.can_stop import run
         case "dirs":
             from commands.client.operations.directories import run
+        case "connections":
+            from commands.client.operations.connections import run
         case "scrub":
             from commands.client.operations.scrub import run
         case "differences":

@@ -6,7 +6,18 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gateway.console.request_context import RequestContext
-from gateway.console.views import access, groups, nodes, overview, queues, records, schemas, topics, transactions
+from gateway.console.views import (
+    access,
+    connections,
+    groups,
+    nodes,
+    overview,
+    queues,
+    records,
+    schemas,
+    topics,
+    transactions,
+)
 
 
 class View(NamedTuple):
@@ -47,6 +58,7 @@ VIEWS: Final = (
     View("/nodes/directories", "nodes/directories.html", nodes.directories),
     View("/nodes/{broker:int}", "nodes/broker.html", nodes.one_broker),
     View("/access/users", "access/users.html", access.users),
+    View("/access/connections", "access/connections.html", connections.applications),
     View("/access/acls", "access/acls.html", access.acls),
     View("/access/quotas", "access/quotas.html", access.quotas),
 )

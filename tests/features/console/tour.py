@@ -49,6 +49,7 @@ WITH_DATA: Final = {
     "/nodes/directories": "data",
     "/nodes/1": "authorizer.class.name",
     "/access/users": MARKUP,
+    "/access/connections": "Single connections",
     "/access/acls": MARKUP,
     "/access/quotas": MARKUP,
     "/new-topic": "Replicas",
@@ -84,6 +85,7 @@ EMPTY: Final = {
     "/nodes/quorum": "active controller",
     "/nodes/directories": "Repairs in the last day",
     "/access/users": "New user",
+    "/access/connections": "Single connections",
     "/access/acls": "ACLs",
     "/access/quotas": "There are no quotas",
 }

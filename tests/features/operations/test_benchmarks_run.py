@@ -63,7 +63,7 @@ def test_a_part_of_the_comparison_measures_both_releases_and_the_control(tmp_pat
 
 def test_each_long_request_succeeds_and_is_measured(tmp_path):
     longest_ms = long_requests.measure(tmp_path, 0.01, is_durable=False, settle_s=0)
-    assert len(longest_ms) == 6 and min(longest_ms.values()) > 0
+    assert len(longest_ms) == 7 and min(longest_ms.values()) > 0
 
 
 def test_good_starts_leave_nothing_behind(tmp_path):

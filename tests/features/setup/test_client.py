@@ -124,7 +124,7 @@ def test_a_monitor_sees_the_lag_but_no_records(node):
 
 def test_a_password_changes_without_downtime_and_never_returns(node):
     shell = Shell(node.folder.parent, {"shop": "till"}, BARNABAS_DIR=str(node.folder))
-    add_second, delete_first = blocks("develop/clients", "Changing a password without downtime", "sh")
+    add_second, _, delete_first = blocks("develop/clients", "Changing a password without downtime", "sh")
     shell.run("barnabas client till; barnabas acl allow User:till produce topic shared")
     old = load(node, "till")
     shutil.copytree(shell.folder / "till", shell.folder / "stale")

@@ -3,7 +3,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from admin.diagnosis.finding import is_ignored
+from admin.diagnosis.finding import Severity, is_ignored
 from admin.diagnosis.findings import refusals
 from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.generated_passwords import GENERATED_ITERATIONS
@@ -28,6 +28,15 @@ def deny_group(name, age_s=0, is_problem=True):
 def test_the_watcher_gets_only_problems(kind, is_problem):
     found = find([Refusal(RefusalKey(kind, "User:shop", "orders"), 5, 60, 1, is_problem)])
     assert [each.kind for each in found if is_urgent(each)] == [kind] * is_problem
+
+
+def test_a_deleted_user_is_not_taken_for_one_of_plain():
+    row = Refusal(RefusalKey(RefusalKind.LOGIN, "User:shop"), 5, 60, 1, True, scram_iterations={}, detail="deleted")
+    [finding] = find([row])
+    assert finding.text.startswith("the deleted user shop") and "barnabas user create shop" in finding.remedy
+    assert finding.severity is Severity.WARNING
+    [finding] = find([replace(row, scram_iterations={"SCRAM-SHA-512": 4096})])  # It has been created again.
+    assert finding.text.startswith("the user shop") and finding.severity is Severity.NOTE
 
 
 def test_a_user_has_one_finding_for_all_brokers_which_can_be_ignored():

@@ -135,10 +135,10 @@ def test_only_a_failed_proof_speaks_against_a_user() -> None:
     login.handshake("SCRAM-SHA-256", 1)
     client = ScramClient(ScramLogin(MECHANISMS["SCRAM-SHA-256"], "alice", "wrong"), "client")
     proof = client.respond(login.authenticate(client.respond(b"")).token)
-    assert login.find_existing_user(bench.image.scram.credentials) is None
+    assert login.find_known_user("alice".__eq__) is None
     with pytest.raises(LoginFailedError):
         login.authenticate(proof)
-    assert login.find_existing_user(bench.image.scram.credentials) == "alice"
+    assert login.find_known_user("alice".__eq__) == "alice"
 
 
 def test_an_unknown_user_looks_the_same_on_every_node() -> None:

@@ -1,0 +1,31 @@
+"""The page of the applications that are connected."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from admin.connections import Application, ClientConnection, format_age, group_applications, list_connections
+from client.errors import RefusedError
+from gateway.console.problems import text_of
+from gateway.console.request_context import RequestContext
+from gateway.console.views.lists import Columns, paginate
+
+_COLUMNS: Final[Columns[Application | ClientConnection]] = {
+    "name": lambda row: f"{row.user} {row.client_id} {row.library} {row.version} {row.address}",
+    "address": lambda row: row.address,
+    "connections": lambda row: row.connections if isinstance(row, Application) else 1,
+    "connected": lambda row: -row.since_ms,
+    "idle": lambda row: -row.last_request_ms,
+}
+
+
+def applications(context: RequestContext) -> Mapping[str, Any]:
+    fields = context.fields
+    try:
+        found = list_connections(context.client, with_own=bool(fields["all"]))
+    except RefusedError as error:  # The other tabs may still be allowed.
+        return {"found": None, "why": text_of(error, context.user_context.user)}
+    chosen = [each for each in found.connections if fields["user"] in ("", each.user)]
+    rows = chosen if fields["each"] else group_applications(chosen)
+    return {"found": paginate(rows, _COLUMNS, "name", fields), "gaps": found.gaps, "format_age": format_age}
