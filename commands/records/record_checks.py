@@ -25,14 +25,12 @@ from client.errors import ClientError
 from client.schemas.decoder import LenientDecoder
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError, SerializationError, UnknownSchemaError
 from client.schemas.wire import HEADERS, MAGIC, Source, names_schema, schema_header, schema_id_in
-from client.topics import topic_names
 from commands.records.template import Field, Item
-from commands.schemas.locator import NAME_IT, named_url, registry_of
+from commands.schemas.locator import NAME_IT, may_have_registry, named_url, registry_of
 from commands.schemas.options import wants_encoding, wants_key_encoding, wants_value_encoding
 from commands.terminal.rows import warn
 from common.escaping import escape
 from protocol.constants import EARLIEST
-from protocol.internal_topics import SCHEMAS_TOPIC
 from protocol.records.record import Record
 
 if TYPE_CHECKING:
@@ -196,12 +194,7 @@ class RecordChecks:
 
     @cached_property
     def _may_have_registry(self) -> bool:
-        """Whether a schema registry seems to be in use: the user has named one, or the cluster has a `_schemas` topic.
-
-        This check does not try to connect to the registry's default port. A node starts its built-in registry on the
-        first connection, so the attempt itself would start that registry.
-        """
-        return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
+        return may_have_registry(self._options, self._client)
 
     def _open_serde(self) -> Serde:
         from client.schemas.serde import Serde

@@ -62,12 +62,20 @@ def named_url(options: argparse.Namespace) -> str | None:
     return target_of(options).registry_url()
 
 
+def may_have_registry(options: argparse.Namespace, client: Client) -> bool:
+    """Whether a registry seems to be in use: the user has named one, or the cluster has a `_schemas` topic.
+
+    This works while that topic has no leader. It does not try to connect to the registry's default port, because a node
+    starts its built-in registry on the first connection.
+    """
+    return named_url(options) is not None or SCHEMAS_TOPIC in topic_names(client)
+
+
 def has_registry(options: argparse.Namespace, client: Client) -> bool:
     """Whether a registry is known to exist: the user has named one, or one has written to this cluster."""
-    if named_url(options) is not None:
-        return True
-    is_there = SCHEMAS_TOPIC in topic_names(client)
-    return is_there and any(offsets_at(client, leaders(client, [SCHEMAS_TOPIC]), LATEST).values())
+    return may_have_registry(options, client) and (
+        named_url(options) is not None or any(offsets_at(client, leaders(client, [SCHEMAS_TOPIC]), LATEST).values())
+    )
 
 
 def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_run: bool = False) -> Registry:
