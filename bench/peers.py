@@ -28,14 +28,14 @@ def parse_peer(text: str) -> str:
     return str(Path(text).resolve())
 
 
-def add_peer_option(parser: argparse.ArgumentParser) -> None:
+def add_peer_option(parser: argparse.ArgumentParser, default: str = KAFKA) -> None:
     parser.add_argument(
         "--peer",
         nargs="+",
         type=parse_peer,
-        default=[KAFKA],
-        help="any of kafka (the default), previous (the previous release) and directories of other checkouts; "
-        "or control, for only the second copy of this checkout; or none, without that too",
+        default=[default],
+        help="any of kafka, previous (the previous release) and directories of other checkouts; "
+        f"or control, for only the second copy of this checkout; or none, without that too (default: {default})",
     )
 
 

@@ -1,4 +1,4 @@
-"""The benchmarks of many clients, first starts, long requests and releases run, at a tiny size.
+"""The benchmarks of many clients, commands, first starts, long requests and releases run, at a tiny size.
 
 No test needs a server to keep up.
 """
@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from bench import long_requests, starts
+from bench.commands import __main__ as commands
 from bench.fleet import figures, page, scenarios
 from bench.fleet.load import build_clients
 from bench.fleet.scenarios import SCENARIOS, Plan, by_figure
@@ -64,6 +65,14 @@ def test_a_part_of_the_comparison_measures_both_releases_and_the_control(tmp_pat
 def test_each_long_request_succeeds_and_is_measured(tmp_path):
     longest_ms = long_requests.measure(tmp_path, 0.01, is_durable=False, settle_s=0)
     assert len(longest_ms) == 7 and min(longest_ms.values()) > 0
+
+
+def test_each_daily_command_does_its_work_and_is_measured(capsys):
+    needs_linux("the benchmark reads /proc")
+    needs_tool(shutil.which("kcat") is not None, "kcat")
+    commands.main(["--peer", "none", "--records", "100", "--topics", "10", "20"])
+    output = capsys.readouterr().out
+    assert all(title in output for title in (*commands.RECORD_ROWS, *commands.TOPIC_ROWS, "growth from 10 to 20"))
 
 
 def test_good_starts_leave_nothing_behind(tmp_path):

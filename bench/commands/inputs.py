@@ -1,0 +1,36 @@
+"""Writes the files that the commands read."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+FIELDS: Final = {"id": "long", "city": "string", "total": "double", "note": "string"}
+NOTE: Final = "an ordinary order of ordinary things"
+
+
+def _write(file: Path, lines: Iterable[str]) -> None:
+    with file.open("w") as output:
+        output.writelines(f"{line}\n" for line in lines)
+
+
+def write_records(folder: Path, count: int) -> None:
+    rows = [f"{n},city{n % 97},{n % 1000 / 4},{NOTE}" for n in range(count)]
+    values = ['{{"id": {}, "city": "{}", "total": {}, "note": "{}"}}'.format(*row.split(",")) for row in rows]
+    _write(folder / "table.csv", [",".join(FIELDS), *rows])
+    _write(folder / "lines", values)
+    _write(folder / "tenth", values[: count // 10])
+    _write(folder / "keyed", (f"key{n}:{value}" for n, value in enumerate(values)))
+    exported = '{{"topic":"orders","partition":0,"offset":{},"key":null,"value":{},"headers":[]}}'
+    _write(folder / "exported", map(exported.format, range(count), map(json.dumps, values)))
+    fields = [{"name": name, "type": kind} for name, kind in FIELDS.items()]
+    _write(folder / "order.avsc", [json.dumps({"type": "record", "name": "Order", "fields": fields})])
+
+
+def write_topics(folder: Path, count: int) -> None:
+    """Each topic gets one record, and a group that has read it."""
+    _write(folder / "names", (f"db{n}" for n in range(count)))
+    _write(folder / "records", (json.dumps({"topic": f"db{n}", "value": f"value{n}"}) for n in range(count)))
+    _write(folder / "offsets.csv", (f"app{n},db{n},0,1" for n in range(count)))
