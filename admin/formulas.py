@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+FORMULA_STARTS: Final = frozenset("' \n-=+@\t\r")
+"""A cell that begins with any other character needs no escape."""
 _START: Final = r"[ \n]*[-=+@\t\r]"
 _NUMBER: Final = r"[-+][-0-9 ().,/]*(?:(?<=[0-9.])[eE][-+]?[0-9]+)?"
 """A signed number, or a telephone number. A spreadsheet may calculate with it, but it can name no function or cell."""

@@ -31,10 +31,10 @@ from commands.records.options import (
     record_format,
 )
 from commands.records.record_checks import RecordChecks
-from commands.records.scanner import Source, TruncatedInputError, check_scannable, records
+from commands.records.scanner import Source, TruncatedInputError, check_scannable, line_records, records
 from commands.records.size_limits import REQUEST_BYTES_MAX, SizeLimits
 from commands.records.stoppable_input import StoppableInput
-from commands.records.template import Field, Item, Part, TemplateError, Text, unescape
+from commands.records.template import Part, TemplateError, unescape
 from commands.records.text_input import as_utf8, lines_of
 from commands.records.topic_settings import TopicSettings
 from commands.records.writer import Writer
@@ -53,14 +53,11 @@ CHECKED_FIRST: Final = 1000
 """How many CSV or JSON records are converted before the first one is produced. This catches most input errors before
 anything is written.
 """
-LINE: Final = (Field(Item.VALUE), Text(b"\n"))
 DELIVERY_MS: Final = 60_000
 """How long a record may wait for its partition's leader."""
 ACKS: Final = ("all", "1", "0")
 CODECS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
 ANY: Final = "any"
-PROGRESS_EVERY_RECORDS: Final = 1000
-"""The number of records between updates of the progress bar."""
 
 
 def add(parser: argparse.ArgumentParser) -> None:
@@ -158,29 +155,29 @@ class Destinations:
         self._partitions: dict[str, int] = {}
 
     def write(self, record: ProducerRecord) -> None:
-        topic = self._choose_topic(record)
-        may_be_too_large = self._limits.check(topic, record)
-        self._checks.check(topic, self._partitions[topic], record)
-        self._writer.write(topic, record)
-        if may_be_too_large:
-            self._writer.wait_for_outcomes()  # No later record may be written if this one is refused.
-
-    def _choose_topic(self, record: ProducerRecord) -> str:
-        topic = self._topic or record.topic
-        if not topic:
-            raise ClientError("it has no topic: specify one, as in `barnabas produce TOPIC`")
-        if topic not in self._partitions:
-            self._partitions[topic] = self._count(topic)
-            if not self._is_batch_size_chosen:
-                self._writer.limit_batches(self._limits.choose_batch_bytes(topic))
-        if record.partition is not None and not 0 <= record.partition < self._partitions[topic]:
+        topic = self._topic or record.topic or ""
+        count = self._partitions.get(topic) or self._add_topic(topic)
+        if record.partition is not None and not 0 <= record.partition < count:
             raise ClientError(
-                f"it is for partition {record.partition}, and {escape(topic)} has only {self._partitions[topic]} "
+                f"it is for partition {record.partition}, and {escape(topic)} has only {count} "
                 f"(numbered from 0): create the topic with more, or leave it to the key by `-p {ANY}`"
             )
         if record.timestamp is not None and self._expiry is not None:
             self._expiry.check(topic, record.timestamp)
-        return topic
+        may_be_too_large = self._limits.check(topic, record)
+        self._checks.check(topic, count, record)
+        self._writer.write(topic, record)
+        if may_be_too_large:
+            self._writer.wait_for_outcomes()  # No later record may be written if this one is refused.
+
+    def _add_topic(self, topic: str) -> int:
+        """Prepares for the first record of a topic, and returns the number of its partitions."""
+        if not topic:
+            raise ClientError("it has no topic: specify one, as in `barnabas produce TOPIC`")
+        self._partitions[topic] = self._count(topic)
+        if not self._is_batch_size_chosen:
+            self._writer.limit_batches(self._limits.choose_batch_bytes(topic))
+        return self._partitions[topic]
 
     def _count(self, topic: str) -> int:
         try:
@@ -205,7 +202,7 @@ def _write(
     report: DeliveryReport,
 ) -> None:
     """Writes records until the input ends or a write fails."""
-    size = _size(source)
+    size, polled_at = _size(source), 0
     # A terminal or a pipe has no size, and so gets no progress bar.
     with nullcontext(lambda _: None) if size is None else progress("producing", size) as tell:
         try:
@@ -216,13 +213,16 @@ def _write(
                     raise  # It names the topic, and the record may not be the cause.
                 except ClientError as error:
                     raise ClientError(f"{record.place(number)}: {error}") from None
-                if source is not None and writer.window.is_full:
+                if source is None:
+                    writer.poll(0)
+                elif source.count != polled_at or writer.window.is_full:
+                    # Once for each read, which is a typed line or a chunk of a file.
+                    polled_at = source.count
                     tell(source.count)
+                    writer.poll(0)
                     writer.wait_for_room(lambda: source.signal)
                 if report.failed:
                     return
-                if source is not None and number % PROGRESS_EVERY_RECORDS == 0:
-                    tell(source.count)
         except TruncatedInputError:
             if source is None or source.signal is None:
                 raise
@@ -235,7 +235,10 @@ def _records(options: argparse.Namespace, source: StoppableInput | None) -> Iter
         from commands.records.encoder import RecordEncoder
 
         encoder = RecordEncoder(options)
-    found = (_apply_defaults(record, options) for record in _read_records(options, source, encoder))
+    found = _read_records(options, source, encoder)
+    has_defaults = options.key is not None or options.partition is not None or options.header
+    if has_defaults or options.tombstones or options.new_timestamps:
+        found = _apply_defaults(found, options)
     encoded = found if encoder is None else encoder.encoded(found)
     if options.format in (CSV, JSON_VALUES) and _size(source) is not None:
         return chain(list(islice(encoded, CHECKED_FIRST)), encoded)
@@ -268,14 +271,9 @@ def _read_records(
 
 
 def _read_lines(options: argparse.Namespace, text: Source, encoder: RecordEncoder | None) -> Iterator[ProducerRecord]:
-    key = () if options.key_separator is None else (Field(Item.KEY), Text(options.key_separator))
-    # Lines from Windows end in \r\n.
-    found = (
-        record._replace(value=None if record.value is None else record.value.removesuffix(b"\r"))
-        for record in records((*key, *LINE), text)
-    )
+    found = line_records(text, options.key_separator)
     head = list(islice(found, 1))
-    if head and not key and _is_json_document(head[0].value or b"", options, encoder):
+    if head and options.key_separator is None and _is_json_document(head[0].value or b"", options, encoder):
         return value_records(((each.value or b"") + b"\n" for each in chain(head, found)), None)
     return chain(head, found)
 
@@ -299,16 +297,19 @@ def _is_json_document(first_line: bytes, options: argparse.Namespace, encoder: R
     return is_json_file and is_indented
 
 
-def _apply_defaults(record: ProducerRecord, options: argparse.Namespace) -> ProducerRecord:
-    """Returns the record with the command's options applied, such as a default key, a partition or extra headers."""
-    partition = record.partition if options.partition is None else options.partition
-    return record._replace(
-        value=None if options.tombstones and record.value == b"" else record.value,
-        key=options.key if record.key is None else record.key,
-        headers=[*record.headers, *options.header],
-        partition=None if partition == ANY else partition,
-        timestamp=None if options.new_timestamps else record.timestamp,
-    )
+def _apply_defaults(records: Iterable[ProducerRecord], options: argparse.Namespace) -> Iterator[ProducerRecord]:
+    """Yields the records with the command's options applied, such as a default key, a partition or extra headers."""
+    chosen_partition = None if options.partition == ANY else options.partition
+    for record in records:
+        yield ProducerRecord(
+            None if options.tombstones and record.value == b"" else record.value,
+            options.key if record.key is None else record.key,
+            [*record.headers, *options.header],
+            record.topic,
+            record.partition if options.partition is None else chosen_partition,
+            None if options.new_timestamps else record.timestamp,
+            record.line,
+        )
 
 
 def _source(file: str | None) -> StoppableInput:

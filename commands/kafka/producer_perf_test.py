@@ -74,6 +74,7 @@ def run(arguments: Sequence[str]) -> int:
             while rate > 0 and (early_s := number / rate - report.total.elapsed_s) > 0:
                 writer.poll(early_s)
             writer.write(topic, ProducerRecord(payload))
+            writer.poll(0)
             if report.failure:
                 break
     except RecordRejectedError as error:

@@ -19,6 +19,7 @@ from schemas.field_types import CONTAINERS, FRACTIONS, INTEGERS, TIMES, FieldTyp
 OMITTED: Final[Any] = object()
 """The sentinel for a cell whose field is left out of the record. Such a field gets its default value."""
 NUMBERS: Final = INTEGERS | FRACTIONS
+TEXTS: Final = frozenset({Kind.STRING, Kind.BYTES})
 
 NULL_MARKERS: Final = ("NULL", "\\N", "NA", "null")
 """The cell texts that databases and R write for null."""
@@ -50,6 +51,8 @@ _NUMBER_FORMS: Final = {
     for mark, other in (".,", ",.")
 }
 """The regular expression for a number, keyed by decimal mark (point or comma). Thousands separators are optional."""
+_PLAIN_INTEGER: Final = re.compile(r"-?[1-9]\d{0,18}", re.ASCII)
+_PLAIN_FRACTION: Final = re.compile(r"-?\d{1,30}\.\d{1,30}", re.ASCII)
 _JSON_NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?", re.ASCII)
 _YEAR_FIRST: Final = re.compile(r"(\d{4})(?:[-/.](\d\d?)[-/.](\d\d?)|(\d\d)(\d\d))(?:[T ]+(.+))?", re.ASCII)
 _YEAR_LAST: Final = re.compile(r"(\d\d?)([-/.])(\d\d?)\2(\d{4})(?:,?[T ]+(.+))?", re.ASCII)
@@ -74,7 +77,7 @@ class Convention:
     """Tracks which of two notations, such as decimal point or comma, a CSV file uses for its numbers or its dates."""
 
     def __init__(self, chosen: str | None, readings: Callable[[str], dict[str, Any]], advice: str) -> None:
-        self._chosen = chosen
+        self.chosen = chosen
         self._readings = readings
         self._advice = advice
 
@@ -91,17 +94,17 @@ class Convention:
         found = self._readings(text)
         if len(set(found.values())) == 1 and len(found) > 1:
             return next(iter(found.values()))
-        if found and self._chosen is None:
+        if found and self.chosen is None:
             if len(found) == 1:
-                [self._chosen] = found
+                [self.chosen] = found
             else:
                 shown = {name for cell in later_cells() if len(each := self._readings(cell)) == 1 for name in each}
-                self._chosen = shown.pop() if len(shown) == 1 else None if shown else default
-            if self._chosen is None:
+                self.chosen = shown.pop() if len(shown) == 1 else None if shown else default
+            if self.chosen is None:
                 raise CellError(f"may be {' or '.join(map(str, found.values()))}: {self._advice}")
-        if found and self._chosen not in found:
-            raise CellError(f"is not written like the other cells, or as the options say ({self._chosen!r})")
-        return found.get(self._chosen or "")
+        if found and self.chosen not in found:
+            raise CellError(f"is not written like the other cells, or as the options say ({self.chosen!r})")
+        return found.get(self.chosen or "")
 
 
 class CellParser:
@@ -130,13 +133,17 @@ class CellParser:
         is ambiguous.
         """
         kind, text = type_.kind, cell.strip()
+        if kind in TEXTS and cell:
+            return cell
+        if kind in NUMBERS and _PLAIN_INTEGER.fullmatch(text):
+            return int(text)  # It reads the same in every notation.
+        if kind in FRACTIONS and self._numbers.chosen == "." and _PLAIN_FRACTION.fullmatch(text):
+            return Decimal(text)
         is_text = takes_any_text(type_)
         if not (cell if is_text else text):
             is_plain_any = kind is Kind.ANY and not (type_.is_optional or type_.number)
             is_string = is_text and not (type_.is_nullable or type_.is_optional)
             return "" if is_string or is_plain_any else null_of(type_)
-        if kind in (Kind.STRING, Kind.BYTES):
-            return cell
         if text in NULL_MARKERS and not is_text and not _has_symbol(type_, text):
             if type_.is_required and not type_.is_nullable:
                 raise CellError("stands for null, but the field needs a value")

@@ -93,6 +93,10 @@ class CsvReader:
         )
         names = ["" if name in (options.ignore_column or ()) else name for name in table.names]
         self._columns = list(_value_columns(names, key_name, value))
+        self._places = {each.name: each.place for each in self._columns if each.path}
+        self._whole = next((each for each in self._columns if not each.path), None)
+        self._nested = [each for each in self._columns if len(each.path) > 1]
+        self._places_without_key = [each.place for each in self._columns if each.name != key_name]
         self._unnoted = list(self._columns) if value is None else []
         self._text_columns = [] if self._nulls else [each for each in self._columns if takes_any_text(each.type)]
 
@@ -104,8 +108,8 @@ class CsvReader:
             self._row = row
             if self._text_columns and not _TEXT_MARKERS.isdisjoint(row.cells):
                 self._note_null_marker()
-            yield ProducerRecord(self._value(), self._record_key(), line=self._row.line)
-            if self._unnoted and self._row.line < LOOK_AHEAD_ROWS:
+            yield ProducerRecord(self._value(), self._record_key(), line=row.line)
+            if self._unnoted and row.line < LOOK_AHEAD_ROWS:
                 self._note_regional_cells()
 
     def _record_key(self) -> bytes | None:
@@ -115,21 +119,24 @@ class CsvReader:
 
     def _value(self) -> bytes | None:
         cells = self._row.cells
-        others = (each for each in self._columns if self._key is None or each.place != self._key.place)
-        if (self._has_tombstones or self._may_warn_of_tombstones) and not any(cells[each.place] for each in others):
+        may_be_tombstone = self._has_tombstones or self._may_warn_of_tombstones
+        if may_be_tombstone and not any(map(cells.__getitem__, self._places_without_key)):
             if self._has_tombstones:
                 return None
             self._may_warn_of_tombstones = False
             _warn(f"Line {self._row.line} has only empty cells for its value. With -Z, such a row is a tombstone")
+        is_whole = self._whole is not None and bool(cells[self._whole.place] or len(self._columns) == 1)
+        if self._value_type is None and not is_whole:
+            nulls = self._null_places
+            return json_values.dump({name: None if at in nulls else cells[at] for name, at in self._places.items()})
         value: dict[str, Any] = {}
         # A nested record whose cells are all empty is null, or gets its default.
-        filled = {each.path[:size] for each in self._columns for size in range(len(each.path)) if cells[each.place]}
+        filled = {each.path[:size] for each in self._nested for size in range(len(each.path)) if cells[each.place]}
         for column in self._columns:
-            if not column.path:
-                if cells[column.place] or len(self._columns) == 1:
-                    return self._whole_value(column)
-            else:
+            if column.path:
                 self._put(value, column, filled)
+            elif is_whole:
+                return self._whole_value(column)
         return json_values.dump(value)
 
     def _whole_value(self, column: _Column) -> bytes | None:

@@ -13,18 +13,20 @@ from __future__ import annotations
 
 import re
 import tempfile
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from itertools import chain, repeat
 from typing import BinaryIO, Final
 
 import msgspec
 
 from admin.columns import Records
+from admin.formulas import FORMULA_STARTS
 from admin.json_lines import json_data
 from admin.records import ConsumerRecord
 from client.errors import ClientError
 from client.schemas.decoder import without_branch_names
-from commands.records.csv_changes import ChangeDetector
+from commands.records.csv_changes import ChangeDetector, Chunk, Fields
 from commands.records.formulas import FormulaGuard
 from common.escaping import escape_lines
 from common.temporary_folder import problem_with_temporary_folder
@@ -34,7 +36,10 @@ KEY: Final = "kafka_key"
 VALUE: Final = "kafka_value"
 COLUMNS_MAX: Final = 16_384
 """The maximum number of columns in CSV output. Spreadsheet programs have the same limit."""
+CHUNK_RECORDS: Final = 200
+"""How many records are converted together. If each has other fields, the number of cells is the square of this."""
 _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
+_STRING: Final = msgspec.json.Decoder(str)
 
 
 def _text(data: bytes | None, part: str) -> str:
@@ -58,6 +63,24 @@ RECORD_COLUMNS: Final[dict[str, Callable[[ConsumerRecord], str]]] = {
     VALUE: lambda record: _text(record.value, "value"),
     "kafka_headers": _headers,
 }
+_RESERVED_NAMES: Final = frozenset({"", *RECORD_COLUMNS})
+
+
+class _Table(msgspec.Struct):
+    """The cells of some records. It lacks the columns that none of them needs."""
+
+    rows: int
+    columns: dict[str, list[str]]
+
+
+_TABLE: Final = msgspec.json.Decoder(_Table)
+_ENCODER: Final = msgspec.json.Encoder()
+
+
+class _UnprintableError(Exception):
+    def __init__(self, row: int, predicate: str) -> None:
+        super().__init__(predicate)
+        self.row = row
 
 
 class CsvPrinter:
@@ -77,6 +100,8 @@ class CsvPrinter:
         """
         self._columns = dict.fromkeys(columns)
         self._are_chosen = bool(columns)
+        self._has_header = self._are_chosen
+        """Whether the header has been printed, so that no column can be added."""
         self._delimiter = delimiter
         self._is_safe = is_safe
         self._formulas = FormulaGuard(escapes=escapes_formulas)
@@ -85,32 +110,31 @@ class CsvPrinter:
             raise ClientError(f"{problem}. With --columns, it needs none")
         self._deferred = tempfile.TemporaryFile() if is_deferred and not columns else None  # noqa: SIM115
         # The reader takes any of these for a delimiter, and may skip a leading space.
-        self._needs_quotes = re.compile(f'[",;\t|\r\n{re.escape(delimiter)}]|^ ').search
+        self._quoted_characters = f'",;\t|\r\n{delimiter}'
+        self._has_quoted_character = re.compile(f"[{re.escape(self._quoted_characters)}]").search
 
     @property
     def heading(self) -> str | None:
         """The CSV header line, or None if the columns are not known before the first record."""
-        return self._line(self._columns).removesuffix("\n") if self._are_chosen else None
+        return self._join(list(self._columns)).removesuffix("\n") if self._are_chosen else None
 
     def __call__(self, records: Records) -> bytes:
         """Returns the records as CSV lines. Returns empty bytes if the rows are buffered for `finish` instead.
 
         Raises ClientError if a record cannot be printed.
         """
-        has_header = bool(self._columns) and self._deferred is None
-        rows = []
-        for record in records:
-            try:
-                rows.append(self._row(record, has_header=has_header))
-            except ClientError as error:
-                where = f"offset {record.offset} of {records.partition}"
-                raise ClientError(escape_lines(f"The record at {where} {error}")) from None
-        if not self._are_chosen:
-            self._changes.check_missing_fields([name for name in self._columns if name not in RECORD_COLUMNS])
-        if self._deferred is None:
-            return (b"" if has_header or not rows else self._header()) + self._lines(rows)
+        tables: list[_Table] = []
         try:
-            self._deferred.write(msgspec.json.encode(rows) + b"\n")
+            for table in self._chosen_tables(records) if self._are_chosen else self._whole_tables(records):
+                tables.append(table)
+        except _UnprintableError as error:
+            offset = records.offsets()[sum(each.rows for each in tables) + error.row]
+            raise ClientError(escape_lines(f"The record at offset {offset} of {records.partition} {error}")) from None
+        self._changes.check_missing_fields()
+        if self._deferred is None:
+            return (b"" if self._has_header or not tables else self._header()) + b"".join(map(self._lines, tables))
+        try:
+            self._deferred.write(_ENCODER.encode_lines(tables))
             self._deferred.flush()
         except OSError as error:
             raise ClientError(f"The rows do not fit in a temporary file ({error.strerror}): give --columns") from None
@@ -124,70 +148,133 @@ class CsvPrinter:
             if file.tell():
                 file.seek(0)
                 output.write(self._header())
-                output.writelines(self._lines(msgspec.json.decode(line)) for line in file)
+                output.writelines(self._lines(_TABLE.decode(line)) for line in file)
                 output.flush()
 
-    def _row(self, record: ConsumerRecord, *, has_header: bool) -> dict[str, str]:
-        fields = _fields_of(record.value)
-        names = self._columns if self._are_chosen else _needed_columns(record, fields)
-        if new := [name for name in names if name not in self._columns]:
-            if has_header:
-                raise ClientError(
-                    f"needs a column that the header lacks: give `--columns {','.join([*self._columns, *new])}`"
-                )
+    def _whole_tables(self, records: Records) -> Iterator[_Table]:
+        """Yields tables with the keys and all fields of the records, and adds the columns that they need."""
+        keys, values, headers = records.keys(), records.values(), records.headers()
+        for start in range(0, len(values), CHUNK_RECORDS):
+            part = slice(start, start + CHUNK_RECORDS)
+            chunk = Chunk(keys[part], values[part], headers[part], list(map(_fields_of, values[part])))
+            columns = {name: _whole_column(name, chunk) for name in self._add_columns(chunk)}
+            self._changes.check(chunk, {name: cells for name, cells in columns.items() if name != KEY})
+            yield _Table(len(chunk.values), columns)
+
+    def _add_columns(self, chunk: Chunk) -> Iterable[str]:
+        """Returns the names of the columns that the records need, after adding the new ones."""
+        pairs = zip(chunk.fields, chunk.values, strict=True)
+        needed = [fields or (() if value is None else (VALUE,)) for fields, value in pairs]
+        names = set(chain.from_iterable(needed))
+        if chunk.keys.count(None) < len(chunk.keys):
+            names.add(KEY)
+        for row, key in enumerate(chunk.keys) if not names <= self._columns.keys() else ():
+            new = [name for name in chain(() if key is None else (KEY,), needed[row]) if name not in self._columns]
             if len(self._columns) + len(new) > COLUMNS_MAX:
-                raise ClientError(f"makes more than {COLUMNS_MAX:,} columns: choose some with --columns")
+                raise _UnprintableError(row, f"makes more than {COLUMNS_MAX:,} columns: choose some with --columns")
+            if new and self._has_header:
+                columns = ",".join([*self._columns, *new])
+                raise _UnprintableError(row, f"needs a column that the header lacks: give `--columns {columns}`")
             self._columns |= dict.fromkeys(new)
-        row = {name: self._cell(name, record, fields) for name in names}
-        if not self._are_chosen or KEY in row:  # Other choices of columns are reports, not copies.
-            cells = {name: cell for name, cell in row.items() if name == VALUE or name not in RECORD_COLUMNS}
-            self._changes.check_record(record, fields, cells)
-        return row
+            self._changes.add_columns(name for name in new if name not in RECORD_COLUMNS)
+        return sorted(names)
+
+    def _chosen_tables(self, records: Records) -> Iterator[_Table]:
+        listed = list(records)
+        fields = [_fields_of(each.value) for each in listed]
+        columns = {name: _convert(partial(_chosen_cell, name), listed, fields) for name in self._columns}
+        if KEY in columns:  # Other choices of columns are reports, not copies.
+            keys, values = [each.key for each in listed], [each.value for each in listed]
+            self._changes.check(
+                Chunk(keys, values, [each.headers for each in listed], fields),
+                {name: cells for name, cells in columns.items() if name == VALUE or name not in RECORD_COLUMNS},
+            )
+        if listed:
+            yield _Table(len(listed), columns)
 
     def _header(self) -> bytes:
+        self._has_header = True
         self._columns = dict.fromkeys(sorted(self._columns, key=lambda name: name != KEY) or [VALUE])
-        return self._lines([{name: name for name in self._columns}])
+        return self._lines(_Table(1, {name: [name] for name in self._columns}))
 
-    def _lines(self, rows: Sequence[dict[str, str]]) -> bytes:
-        text = "".join(self._line(row.get(name, "") for name in self._columns) for row in rows)
+    def _lines(self, table: _Table) -> bytes:
+        columns = map(table.columns.get, self._columns, repeat([""] * table.rows))
+        text = self._join(list(chain.from_iterable(zip(*columns, strict=True))))
         return (escape_lines(text) if self._is_safe else text).encode()
 
-    def _cell(self, name: str, record: ConsumerRecord, fields: dict[str, msgspec.Raw] | None) -> str:
-        if name in RECORD_COLUMNS:
-            return RECORD_COLUMNS[name](record)
-        text = _find_field(fields, name) or _find_field(_fields_of(without_branch_names(record.value)), name) or b"null"
-        if text.startswith(b'"'):
-            with suppress(msgspec.DecodeError):  # Half of a surrogate pair stays an escape.
-                return str(msgspec.json.decode(text))
-            return text.decode()
-        return "" if text == b"null" else msgspec.json.format(text, indent=-1).decode()
+    def _join(self, cells: list[str]) -> str:
+        """Returns the lines for the cells of whole rows.
 
-    def _line(self, cells: Iterable[str]) -> str:
-        cells = map(self._formulas.check, cells)
-        quoted = ('"' + cell.replace('"', '""') + '"' if self._needs_quotes(cell) else cell for cell in cells)
-        return (self._delimiter.join(quoted) or '""') + "\n"
+        Few cells need an escape or quotes, and it is much faster to rule that out for all of them at once.
+        """
+        starts = {cell[:1] for cell in cells}
+        if not starts.isdisjoint(FORMULA_STARTS):
+            cells = [self._formulas.check(cell) if cell[:1] in FORMULA_STARTS else cell for cell in cells]
+        text = "".join(cells)
+        if " " in starts or any(each in text for each in self._quoted_characters):
+            cells = [
+                '"' + cell.replace('"', '""') + '"' if self._has_quoted_character(cell) or cell[:1] == " " else cell
+                for cell in cells
+            ]
+        rows = zip(*[iter(cells)] * len(self._columns), strict=True)
+        return "\n".join([line or '""' for line in map(self._delimiter.join, rows)]) + "\n"
 
 
-def _fields_of(value: bytes | None) -> dict[str, msgspec.Raw] | None:
+def _whole_column(name: str, chunk: Chunk) -> list[str]:
+    if name == KEY:
+        return _convert(_text, chunk.keys, repeat("key"))
+    if name == VALUE:
+        values = (None if fields else value for value, fields in zip(chunk.values, chunk.fields, strict=True))
+        return _convert(_text, values, repeat("value"))
+    texts = b"\0".join([fields.get(name, b"null") for fields in chunk.fields])  # JSON has no zero bytes.
+    return [_cell_of(text) for text in texts.decode().split("\0")]
+
+
+def _convert(to_cell: Callable[..., str], *arguments: Iterable[object]) -> list[str]:
+    """Like `map`, but an error tells the row."""
+    cells: list[str] = []
+    try:
+        for cell in map(to_cell, *arguments):
+            cells.append(cell)
+    except ClientError as error:
+        raise _UnprintableError(len(cells), str(error)) from None
+    return cells
+
+
+def _chosen_cell(name: str, record: ConsumerRecord, fields: Fields) -> str:
+    if name in RECORD_COLUMNS:
+        return RECORD_COLUMNS[name](record)
+    text = _find_field(fields, name) or _find_field(_fields_of(without_branch_names(record.value)), name) or b"null"
+    return _cell_of(text.decode())
+
+
+def _cell_of(text: str) -> str:
+    """Converts the JSON of a field to its cell."""
+    if text[0] != '"':
+        return "" if text == "null" else msgspec.json.format(text, indent=-1) if text[0] in "{[" else text
+    if "\\" not in text:
+        return text[1:-1]
+    try:
+        return _STRING.decode(text)
+    except msgspec.DecodeError:
+        return text  # Half of a surrogate pair stays an escape.
+
+
+def _fields_of(value: bytes | None) -> Fields:
     """Returns the top-level fields of a JSON object, by name.
 
-    Returns None if the value is not an object, has no fields, or has a field name that cannot be a column name.
+    Returns no fields if the value is not an object, or has a field name that cannot be a column name.
     """
     try:
-        fields = _FIELDS.decode(value.decode()) if value and value.lstrip().startswith(b"{") else None
+        fields = _FIELDS.decode(value.decode()) if value and value.lstrip().startswith(b"{") else {}
     except (msgspec.DecodeError, UnicodeError, RecursionError):
-        return None
-    return fields if fields and "" not in fields and fields.keys().isdisjoint(RECORD_COLUMNS) else None
+        return {}
+    return fields if _RESERVED_NAMES.isdisjoint(fields) else {}
 
 
-def _find_field(fields: dict[str, msgspec.Raw] | None, name: str) -> bytes:
+def _find_field(fields: Fields, name: str) -> bytes:
     """Returns the raw JSON of a field such as `price` or `address.city`, or empty bytes if it is missing."""
     while fields and name not in fields and "." in name:
         outer, _, name = name.partition(".")
         fields = _fields_of(bytes(fields.get(outer, b"")))
-    return bytes((fields or {}).get(name, b""))
-
-
-def _needed_columns(record: ConsumerRecord, fields: dict[str, msgspec.Raw] | None) -> list[str]:
-    key = [] if record.key is None else [KEY]
-    return key + (list(fields) if fields else [] if record.value is None else [VALUE])
+    return bytes(fields.get(name, b""))

@@ -9,8 +9,10 @@ import csv
 import re
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain, islice, pairwise, tee
-from typing import Final, NamedTuple
+from itertools import chain, islice, pairwise, repeat, tee
+from typing import Final
+
+import msgspec
 
 from admin.formulas import unescape_formula
 from client.errors import ClientError
@@ -28,7 +30,7 @@ _IS_HEADER: Final = "if it is the header, give --has-header"
 _ABOVE: Final = "if lines come before the header, skip them with --skip-lines"
 
 
-class Row(NamedTuple):
+class Row(msgspec.Struct, frozen=True, gc=False):
     line: int
     cells: list[str]
 
@@ -88,17 +90,19 @@ class CsvTable:
     def __iter__(self) -> Iterator[Row]:
         """Yields the data rows, each with a cell for every named column. Raises ClientError for a malformed row."""
         has_header, is_first = bool(self._header.line), True
+        width, has_unnamed = len(self.names), "" in self.names
         while row := (self._ahead.popleft() if self._ahead else next(self._rows, None)):
+            is_header = row.cells == self._header.cells
             # Files that were joined repeat their header. In a single column, a value may well equal the name.
-            if row.cells == self._header.cells and (
-                (is_first and not has_header) or (has_header and len(row.cells) > 1)
-            ):
+            if is_header and (width > 1 if has_header else is_first):
                 has_header = True
                 self._warn_once("header", f"Line {row.line} has the names of the columns, so such lines are skipped")
             else:
-                if row.cells == self._header.cells and has_header:
+                if is_header and has_header:
                     self._warn_once("header", f"Line {row.line} has the name of the column, and is read as data")
-                yield self._checked(row)
+                if has_unnamed or len(row.cells) != width:
+                    self._check_width(row)
+                yield row
             is_first = False
 
     def _warn_once(self, kind: str, text: str) -> None:
@@ -112,30 +116,34 @@ class CsvTable:
         return self._ahead
 
     def _read_rows(self) -> Iterator[Row]:
-        while True:
-            line = self._skipped + self._reader.line_num + 1
-            try:
-                cells = next(self._reader, None)
-            except csv.Error as error:
-                if "end of data" in str(error):
-                    raise TruncatedInputError(f"The input ends inside a quote that begins in line {line}") from None
-                raise ClientError(f'Line {line}: {error}; a quote inside a quoted cell is written as ""') from None
-            if cells is None:
-                return
-            is_multiline = self._skipped + self._reader.line_num > line
-            if is_multiline and "\r" in self._line_end and any(self._line_end in cell for cell in cells):
-                self._warn_once(
-                    "line end", f"Line {line}: a line end inside a cell becomes LF, unless --keep-crlf is given"
-                )
-                cells = [cell.replace(self._line_end, "\n") for cell in cells]
-            text = "".join(cells)
-            if "'" in text and self._unescapes_formulas and (plain := list(map(unescape_formula, cells))) != cells:
-                self._warn_once(
-                    "formula", f"Line {line}: the ' before a formula is removed, unless --no-escape-formulas is given"
-                )
-                cells = plain
-            if text.strip():
-                yield Row(line, cells)
+        line = self._skipped + 1
+        try:
+            for cells in self._reader:
+                next_line = self._skipped + self._reader.line_num + 1
+                text = "".join(cells)
+                if next_line > line + 1 or "'" in text:
+                    cells = self._restore_cells(line, cells)
+                if text.strip():
+                    yield Row(line, cells)
+                line = next_line
+        except csv.Error as error:
+            if "end of data" in str(error):
+                raise TruncatedInputError(f"The input ends inside a quote that begins in line {line}") from None
+            raise ClientError(f'Line {line}: {error}; a quote inside a quoted cell is written as ""') from None
+
+    def _restore_cells(self, line: int, cells: list[str]) -> list[str]:
+        """Undoes what saving the file has done to line ends inside cells, and to formulas."""
+        if "\r" in self._line_end and any(self._line_end in cell for cell in cells):
+            self._warn_once(
+                "line end", f"Line {line}: a line end inside a cell becomes LF, unless --keep-crlf is given"
+            )
+            cells = [cell.replace(self._line_end, "\n") for cell in cells]
+        if self._unescapes_formulas and (plain := list(map(unescape_formula, cells))) != cells:
+            self._warn_once(
+                "formula", f"Line {line}: the ' before a formula is removed, unless --no-escape-formulas is given"
+            )
+            cells = plain
+        return cells
 
     def _check_header(self, *, is_certain: bool) -> None:
         where, names = f"Line {self._header.line}" if self._header.line else "--columns", list(filter(None, self.names))
@@ -164,8 +172,8 @@ class CsvTable:
         below = [row.cells[place] for row in self.look_ahead() for place in places if place < len(row.cells)]
         return len(steps) == 1 and 2 * sum(bool(_YEAR.fullmatch(cell)) for cell in below) < sum(map(bool, below))
 
-    def _checked(self, row: Row) -> Row:
-        line, cells = row
+    def _check_width(self, row: Row) -> None:
+        line, cells = row.line, row.cells
         named = max(index for index, name in enumerate(self.names) if name) + 1 if "" in self.names else len(self.names)
         if len(cells) < named or any(map(str.strip, cells[len(self.names) :])):
             raise ClientError(
@@ -178,12 +186,11 @@ class CsvTable:
                     f"Line {line}: column {index + 1} has data, but no name in the header: leave it out with "
                     f"`--ignore-column ''`, or name all columns with --has-header --columns; {_ABOVE}"
                 )
-        return row
 
 
 def _texts(lines: Iterable[bytes]) -> Iterator[str]:
     """Decodes lines as UTF-8, and also splits at a lone carriage return, the line end of classic Mac OS."""
-    for number, line in enumerate(chain.from_iterable(each.splitlines(keepends=True) for each in lines), 1):
+    for number, line in enumerate(chain.from_iterable(map(bytes.splitlines, lines, repeat(True))), 1):
         try:
             yield line.decode()
         except UnicodeDecodeError:

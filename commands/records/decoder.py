@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from functools import cached_property
+from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -86,11 +87,12 @@ class RecordDecoder:
             ]
         if not self._uses_schemas:
             return column
-        decode = self._decoder.decode
-        decoded = [decode(data, source, headers) for data, headers in zip(column, records.headers(), strict=True)]
+        decoded = list(map(self._decoder.decode, column, repeat(source), records.headers()))
         if part == "value" and self._are_all_unknown.get(source.topic, True) and column.count(None) < len(column):
             unknown = sum(isinstance(each, UnknownSchemaError) for each in decoded)
             self._are_all_unknown[source.topic] = unknown + column.count(None) == len(column)
+        if not any(decoded):
+            return column
         return [
             data if found is None else self._json_of(found, source, records, at) or data
             for at, (data, found) in enumerate(zip(column, decoded, strict=True))

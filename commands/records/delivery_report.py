@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import asdict, dataclass
 from typing import Any, Final
 
 from client.advice import command
 from client.errors import with_remedy
 from commands.connecting.librdkafka import why_not_written
 from commands.terminal.rows import Column, Row
-from protocol.ids import TopicPartition
 
 COLUMNS: Final = (
     Column("topic"),
@@ -20,6 +21,13 @@ COLUMNS: Final = (
 )
 
 
+@dataclass(slots=True)
+class _Written:
+    records: int = 0
+    first_offset: int | None = None
+    last_offset: int | None = None
+
+
 class DeliveryReport:
     """The delivery results, by partition."""
 
@@ -27,7 +35,7 @@ class DeliveryReport:
         self.failed = 0
         self.cause = ""
         """The reason why the first failed record was not written."""
-        self._written: dict[TopicPartition, tuple[int, int | None, int | None]] = {}
+        self._written: defaultdict[tuple[str, int], _Written] = defaultdict(_Written)
 
     def count(self, error: Any, message: Any) -> None:
         """Counts one written or failed record. This is librdkafka's delivery callback."""
@@ -35,17 +43,18 @@ class DeliveryReport:
             self.failed += 1
             self.cause = self.cause or _cause(error, message)
             return
-        where = TopicPartition(message.topic(), message.partition())
-        offset = message.offset()
-        at = offset if offset is not None and offset >= 0 else None  # With acks=0 the offset is unknown.
-        records, first, last = self._written.get(where, (0, at, at))
-        known = [each for each in (first, last, at) if each is not None]
-        self._written[where] = (records + 1, min(known, default=None), max(known, default=None))
+        where, offset = (message.topic(), message.partition()), message.offset()
+        written = self._written[where]
+        written.records += 1
+        if offset is not None and offset >= 0:  # With acks=0 the offset is unknown.
+            if written.first_offset is None or offset < written.first_offset:
+                written.first_offset = offset
+            if written.last_offset is None or offset > written.last_offset:
+                written.last_offset = offset
 
     def rows(self) -> Iterator[Row]:
-        for where in sorted(self._written):
-            records, first, last = self._written[where]
-            yield {**where._asdict(), "records": records, "first_offset": first, "last_offset": last}
+        for topic, partition in sorted(self._written):
+            yield {"topic": topic, "partition": partition, **asdict(self._written[topic, partition])}
 
 
 def _cause(error: Any, message: Any) -> str:

@@ -9,6 +9,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from admin.records import ProducerRecord
 from client.errors import ClientError
 from client.schemas.errors import InvalidJsonError, SerializationError
@@ -110,7 +112,7 @@ class RecordEncoder:
                     value, headers = self.value.encode(value, headers)
             except SerializationError as error:
                 raise ClientError(f"{record.place(number)}: its {part} does not match the schema: {error}") from None
-            yield record._replace(key=key, value=value, headers=list(headers))
+            yield replace(record, key=key, value=value, headers=list(headers))
 
     def _warn_about_copy(self, origin: str) -> None:
         """Warns if copying records from the topic `origin` may move a union value to a different branch of its union.

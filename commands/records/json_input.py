@@ -97,7 +97,7 @@ Each state is named after what the parser expects next.
 
 def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[ProducerRecord]:
     """Yields a record for each JSON value in `lines`. Raises ClientError for malformed input."""
-    return (_value_record(number, text, key_field) for number, text in JsonValues(lines))
+    return _value_records(JsonValues(lines), key_field)
 
 
 def whole_records(lines: Iterable[bytes]) -> Iterator[ProducerRecord]:
@@ -105,36 +105,40 @@ def whole_records(lines: Iterable[bytes]) -> Iterator[ProducerRecord]:
 
     If the input is a JSON array whose elements are not in that format, each element becomes the value of a record.
     """
-    values, has_records = JsonValues(lines), None
-    for number, text in values:
-        if has_records is None:
-            names = _fields_of(text).keys()
-            has_records = not values.is_array or "value" in names or bool(names and names <= FIELDS)
+    values = JsonValues(lines)
+    texts = iter(values)
+    if (first := next(texts, None)) is None:
+        return
+    texts, names = chain([first], texts), _fields_of(first[1]).keys()
+    if values.is_array and "value" not in names and not (names and names <= FIELDS):
+        yield from _value_records(texts, None)
+        return
+    for number, text in texts:
         try:
-            record = parse_json_line(text)._replace(line=number) if has_records else None
+            yield parse_json_line(text, number)
         except ClientError as error:
             raise ClientError(f"Line {number}: {error}") from None
-        yield record or _value_record(number, text, None)
 
 
-def _value_record(number: int, text: bytes, key_field: str | None) -> ProducerRecord:
+def _value_records(texts: Iterable[tuple[int, bytes]], key_field: str | None) -> Iterator[ProducerRecord]:
     from schemas import InvalidValueError, json_values
 
-    try:
-        value = json_values.compact(text)
-    except InvalidValueError as error:
-        advice = "; name another encoding with --charset" if "utf-8" in str(error).lower() else ""
-        raise ClientError(f"Line {number}: {str(error).rstrip('.')}{advice}") from None
-    except RecursionError:
-        raise ClientError(f"Line {number}: the value is nested too deeply") from None
-    if key_field is None:
-        return ProducerRecord(value, line=number)
+    for number, text in texts:
+        try:
+            value = json_values.compact(text)
+        except InvalidValueError as error:
+            advice = "; name another encoding with --charset" if "utf-8" in str(error).lower() else ""
+            raise ClientError(f"Line {number}: {str(error).rstrip('.')}{advice}") from None
+        except RecursionError:
+            raise ClientError(f"Line {number}: the value is nested too deeply") from None
+        yield ProducerRecord(value, None if key_field is None else _key_of(value, key_field, number), line=number)
+
+
+def _key_of(value: bytes, key_field: str, number: int) -> bytes | None:
     if (raw := _fields_of(value).get(key_field)) is None:
         raise ClientError(f"Line {number}: the value has no field {key_field!r} for the key")
     key = bytes(raw)
-    return ProducerRecord(
-        value, None if key == b"null" else msgspec.json.decode(key).encode() if key[:1] == b'"' else key, line=number
-    )
+    return None if key == b"null" else msgspec.json.decode(key).encode() if key[:1] == b'"' else key
 
 
 def _fields_of(text: bytes) -> dict[str, Any]:

@@ -10,7 +10,8 @@ from __future__ import annotations
 import base64
 import binascii
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, Protocol, TypeAlias
+from itertools import chain, count, repeat
+from typing import Final, Protocol, TypeAlias, TypeVar
 
 from admin.json_lines import parse_json_data
 from admin.records import ProducerRecord
@@ -47,6 +48,9 @@ class Source(Protocol):
 
     def exactly(self, size: int, /) -> bytes:
         """Returns the requested number of bytes, or fewer at the end of the input."""
+
+    def buffered(self) -> bytes:
+        """Returns the next bytes that are available without waiting, and does not consume them."""
 
 
 class TruncatedInputError(ClientError):
@@ -128,8 +132,12 @@ class MemorySource:
         self._at += len(taken)
         return taken
 
+    def buffered(self) -> bytes:
+        return self._text[self._at :]
+
 
 _Step: TypeAlias = Callable[[_Input, _PartialRecord], None]
+_Parsed = TypeVar("_Parsed")
 
 
 def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
@@ -139,9 +147,24 @@ def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
     """
     last = parts[-1]
     if isinstance(last, Text) and not any(isinstance(part, Field) and _is_size_field(part) for part in parts):
-        return _records(source, _within(last.text, _steps(parts[:-1])))
-    steps = _steps(parts)
-    return _records(source, lambda taken: _record(taken, steps))
+        return _delimited_records(_split(source, last.text), _steps(parts[:-1]))
+    return _records(source, _steps(parts))
+
+
+def line_records(source: Source, key_separator: bytes | None) -> Iterator[ProducerRecord]:
+    """Parses each line as a value, or as a key, `key_separator` and a value. Lines may end in CRLF."""
+    lines = _split(source, b"\n")
+    if key_separator is None:
+        return map(ProducerRecord, map(bytes.removesuffix, lines, repeat(b"\r")))
+    return _keyed_records(lines, key_separator)
+
+
+def take_buffered(source: Source, end: bytes) -> list[bytes]:
+    """Consumes the texts whose delimiter `end` has already arrived, and returns them without it. Never waits."""
+    data = source.buffered()
+    *texts, rest = data.split(end)
+    source.exactly(len(data) - len(rest))
+    return texts
 
 
 def check_scannable(parts: Sequence[Part]) -> None:
@@ -155,21 +178,36 @@ def _is_size_field(field: Field) -> bool:
     return field.form in INTEGER_FORMS or field.item in SIZE_OF or field.item is Item.HEADER_COUNT
 
 
-def _within(end: bytes, steps: Sequence[_Step]) -> Callable[[_Input], ProducerRecord]:
-    """Returns a function that parses one record in two stages: it reads up to the record delimiter `end`, and then
-    parses those bytes with `steps`.
+def _split(source: Source, end: bytes) -> Iterator[bytes]:
+    """Yields the text of each record, without the delimiter `end`. It waits for input only when it has no text left."""
 
-    This keeps a malformed record from consuming part of the next record.
-    """
+    def read_chunks() -> Iterator[list[bytes]]:
+        number = 1
+        while (first := _read(source, number, lambda taken: taken.text(end, is_last=True))) is not None:
+            chunk = [first, *take_buffered(source, end)]
+            number += len(chunk)
+            yield chunk
 
-    def record(taken: _Input) -> ProducerRecord:
-        text = taken.text(end, is_last=True)
+    return chain.from_iterable(read_chunks())
+
+
+def _keyed_records(lines: Iterator[bytes], separator: bytes) -> Iterator[ProducerRecord]:
+    for number, line in enumerate(lines, 1):
+        key, found, value = line.partition(separator)
+        if not found:
+            raise ClientError(f"Record {number}: {_format_text(line)} has no {_format_text(separator)}")
+        yield ProducerRecord(value.removesuffix(b"\r"), key)
+
+
+def _delimited_records(texts: Iterator[bytes], steps: Sequence[_Step]) -> Iterator[ProducerRecord]:
+    """Parses each text on its own, which keeps a malformed record from consuming part of the next record."""
+    for number, text in enumerate(texts, 1):
         try:
-            return _record(_Input(MemorySource(text), is_begun=True), steps)
+            yield _record(_Input(MemorySource(text), is_begun=True), steps)
         except TruncatedInputError as error:
-            raise ClientError(f"{_format_text(text)} {error}") from None
-
-    return record
+            raise ClientError(f"Record {number}: {_format_text(text)} {error}") from None
+        except ClientError as error:
+            raise ClientError(f"Record {number}: {error}") from None
 
 
 def _record(taken: _Input, steps: Sequence[_Step]) -> ProducerRecord:
@@ -187,21 +225,24 @@ def _record(taken: _Input, steps: Sequence[_Step]) -> ProducerRecord:
     )
 
 
-def _records(source: Source, record: Callable[[_Input], ProducerRecord]) -> Iterator[ProducerRecord]:
-    taken = _Input(source)
-    number = 0
-    while True:
-        number += 1
-        taken.is_begun = False
-        try:
-            draft = record(taken)
-        except TruncatedInputError:
-            if taken.is_begun:
-                raise TruncatedInputError(f"The input ends in the middle of record {number}") from None
+def _records(source: Source, steps: Sequence[_Step]) -> Iterator[ProducerRecord]:
+    for number in count(1):
+        if (record := _read(source, number, lambda taken: _record(taken, steps))) is None:
             return
-        except ClientError as error:
-            raise ClientError(f"Record {number}: {error}") from None
-        yield draft
+        yield record
+
+
+def _read(source: Source, number: int, parse: Callable[[_Input], _Parsed]) -> _Parsed | None:
+    """Reads one record with `parse`, and adds its number to any error. Returns None at the end of the input."""
+    taken = _Input(source)
+    try:
+        return parse(taken)
+    except TruncatedInputError:
+        if taken.is_begun:
+            raise TruncatedInputError(f"The input ends in the middle of record {number}") from None
+        return None
+    except ClientError as error:
+        raise ClientError(f"Record {number}: {error}") from None
 
 
 def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:

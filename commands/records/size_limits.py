@@ -31,6 +31,8 @@ class SizeLimits:
     def __init__(self, settings: TopicSettings, *, is_compressed: bool) -> None:
         self._settings = settings
         self._is_compressed = is_compressed
+        self._fitting_bytes: dict[str, int] = {}
+        """By topic, the size up to which a batch needs no closer check."""
 
     def choose_batch_bytes(self, topic: str) -> int:
         """Returns the batch.size to use for a topic. This is normally the topic's max.message.bytes.
@@ -48,14 +50,15 @@ class SizeLimits:
         - Only the broker can tell, for example because the record will be compressed: returns True.
         - The record is certainly too large: raises ClientError.
         """
-        size = len(record.value or b"") + len(record.key or b"")
-        for name, value in record.headers:
-            size += len(name) + len(value or b"")
+        size = record.count_bytes()
         most = size + _MAX_OVERHEAD_BYTES + _MAX_HEADER_OVERHEAD_BYTES * len(record.headers)
-        if most <= (self._read_limit(topic) or _DEFAULT_LIMIT_BYTES):
+        if topic not in self._fitting_bytes:
+            self._fitting_bytes[topic] = self._read_limit(topic) or _DEFAULT_LIMIT_BYTES
+        if most <= self._fitting_bytes[topic]:
             return False
         if not self._is_compressed and self._exceeds_limit(topic, size):
             self._settings.refresh(topic)  # The limit may have been raised while a pipe was open.
+            del self._fitting_bytes[topic]
             if self._exceeds_limit(topic, size):
                 raise ClientError(
                     f"Message size too large: it needs at least {size + _MIN_OVERHEAD_BYTES} bytes, and the "

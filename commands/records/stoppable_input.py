@@ -59,6 +59,10 @@ class StoppableInput:
             pass
         return self._take(min(size, len(self._read)))
 
+    def buffered(self) -> bytes:
+        """Returns the bytes that were read ahead, without consuming them."""
+        return bytes(self._read)
+
     def peek(self, size: int, /) -> bytes:
         """Returns up to `size` bytes without consuming them. Waits for input only if no byte is available yet."""
         if not self._read:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Final, Protocol
 
 from client.errors import ClientError
-from commands.records.scanner import RECORD_BYTES_MAX, Source
+from commands.records.scanner import RECORD_BYTES_MAX, Source, take_buffered
 from common.text_encoding import MARKED, detect_encoding
 
 _NOT_TEXT: Final = {
@@ -56,6 +56,7 @@ def lines_of(source: Source) -> Iterator[bytes]:
             raise ClientError(f"The input has a line of more than {RECORD_BYTES_MAX >> 20} MB")
         # Files that were joined have a mark in the middle, and editors of DOS end a file with Ctrl-Z.
         yield line.removeprefix(codecs.BOM_UTF8).removesuffix(b"\x1a")
+        yield from [each.removeprefix(codecs.BOM_UTF8) + b"\n" for each in take_buffered(source, b"\n")]
 
 
 class _Transcoder:
@@ -80,6 +81,9 @@ class _Transcoder:
         while len(self._read) < size and self._read_more():
             pass
         return self._take(size)
+
+    def buffered(self) -> bytes:
+        return bytes(self._read)
 
     def _read_more(self) -> bool:
         data = self._stream.exactly(len(self._stream.peek(self._CHUNK_BYTES)))

@@ -61,6 +61,8 @@ class Writer:
         """The signal that made `flush` discard the pending records, if any."""
         self._settings = {_BATCH_BYTES: _DEFAULT_BATCH_BYTES, **settings, "error_cb": self._on_error}
         self._producer = self._create_producer()
+        self._callback = self._report_delivery
+        """Bound only once. A new method object for each queued record would keep the garbage collector busy."""
 
     def _create_producer(self) -> Any:
         with as_client_errors():
@@ -97,15 +99,28 @@ class Writer:
                 self._drop_refused()
 
     def write(self, topic: str, record: ProducerRecord) -> None:
+        """Queues a record, which librdkafka's threads then send. Call `poll` now and then, to get the results."""
         self._topic = topic
+        partition = ANY_PARTITION if record.partition is None else record.partition
+        timestamp, headers = record.timestamp or NOW, record.headers or None
+        # Keywords would make the call a third slower. The None is for `on_delivery`, an alias of `callback`.
+        arguments = (topic, record.value, record.key, partition, self._callback, None, timestamp, headers)
+        try:
+            self._producer.produce(*arguments)
+        except (BufferError, library().KafkaException):
+            self._write_again(topic, arguments)
+        self._pending += 1
+        self.window.add(RECORD_OVERHEAD_BYTES + record.count_bytes())
+
+    def _write_again(self, topic: str, arguments: tuple[Any, ...]) -> None:
+        """Handles a record that librdkafka did not queue at once. Raises RecordRejectedError if that is final."""
         with self._translate_errors():
-            error = self._enqueue(topic, record)
+            error = self._enqueue(arguments)
             if error is not None and error.code() not in (error.MSG_SIZE_TOO_LARGE, error._INVALID_ARG):
                 # librdkafka caches a topic's error for minutes, even if the topic or an ACL has been created since.
-                error = self._refresh_metadata(topic) or self._enqueue(topic, record)
-            self._producer.poll(0)
-            self._drop_refused()
+                error = self._refresh_metadata(topic) or self._enqueue(arguments)
         if error is not None:
+            self.poll(0)
             text = error.str().removeprefix("Unable to produce message: ")
             raise RecordRejectedError(escape(str(RefusedError(error.code(), text, "write", topic=topic))))
 
@@ -115,6 +130,7 @@ class Writer:
         """
         with self._translate_errors():
             self._producer.poll(min(timeout_s, SLICE_S))
+            self._drop_refused()
 
     def flush(self, *, is_stopping: bool = False) -> None:
         """Waits until every queued record is written or has failed. SIGINT or SIGTERM discards the remaining records.
@@ -196,21 +212,13 @@ class Writer:
         except library().KafkaException as error:
             return error.args[0]
 
-    def _enqueue(self, topic: str, record: ProducerRecord) -> Any:
+    def _enqueue(self, arguments: tuple[Any, ...]) -> Any:
         """Passes a record to librdkafka, waiting while its queue is full. Returns the error if librdkafka rejects the
         record, and otherwise None.
         """
         while True:
             try:
-                self._producer.produce(
-                    topic,
-                    record.value,
-                    record.key,
-                    ANY_PARTITION if record.partition is None else record.partition,
-                    headers=record.headers,
-                    timestamp=NOW if record.timestamp is None else record.timestamp,
-                    on_delivery=self._report_delivery,
-                )
+                self._producer.produce(*arguments)
             except BufferError:
                 self._producer.poll(SLICE_S)
                 self._drop_refused()
@@ -220,13 +228,4 @@ class Writer:
                 self._producer.poll(0)  # Raises the cause, which this exception does not name.
                 raise
             else:
-                self._pending += 1
-                self.window.add(_size_of(record))
                 return None
-
-
-def _size_of(record: ProducerRecord) -> int:
-    size = RECORD_OVERHEAD_BYTES + len(record.value or b"") + len(record.key or b"")
-    for name, value in record.headers or ():
-        size += len(name) + len(value or b"")
-    return size

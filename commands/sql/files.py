@@ -45,6 +45,9 @@ class _File(io.BufferedReader):
     def exactly(self, size: int, /) -> bytes:
         return self.read(size)
 
+    def buffered(self) -> bytes:
+        return self.peek()
+
     def peek_line(self, size: int, /) -> bytes:
         return self.peek(size)
 
