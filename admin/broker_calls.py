@@ -38,14 +38,18 @@ class BrokerReplies(Generic[T]):
         return [f"Broker {broker} {_describe_failure(error)}" for broker, error in self.errors.items()]
 
 
-def call_brokers(client: Client, call: msgspec.Struct, reply_type: type[T]) -> BrokerReplies[T]:
-    """Sends `call` to all registered brokers concurrently, including fenced ones, and does not retry.
+def call_brokers(
+    client: Client, call: msgspec.Struct, reply_type: type[T], *, only: int | None = None
+) -> BrokerReplies[T]:
+    """Sends `call` to all registered brokers concurrently, including fenced ones, or `only` to one. Does not retry.
 
     Raises RefusedError if the user lacks Alter on the cluster, and ClientError if the brokers cannot be listed. The
     permission is looked up first, so that a page or a command may try this without causing a denied request.
     """
     check_cluster_permission(client, Operation.ALTER)
-    addresses = {each.broker_id: Address(each.host, each.port) for each in brokers(client)}
+    addresses = {
+        each.broker_id: Address(each.host, each.port) for each in brokers(client) if only in (None, each.broker_id)
+    }
     request = BarnabasBackupRequest(call=to_msgpack(call))
 
     def ask(broker: int) -> T:

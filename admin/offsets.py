@@ -178,4 +178,4 @@ def move_offsets(
     if group_type == SHARE:
         alter_start_offsets(client, group, offsets)
     else:
-        commit(client, group, offsets, metadata=metadata)
+        commit(client, group, offsets, metadata=metadata, is_move=True)

@@ -41,6 +41,7 @@ from protocol.exchange import (
     ranges_of,
     wants_oldest,
 )
+from protocol.extensions.tags import Tag, set_tag
 from protocol.messages.api_versions import ApiVersionsResponse
 from protocol.schema import Message, UnsupportedVersionError
 
@@ -93,6 +94,7 @@ class Connection:
         current_security: Callable[[], Outgoing] | None = None,
         connected: socket.socket | None = None,
         login_until: float | None = None,
+        claimed_name: str = "",
     ) -> None:
         """Connects to a node, negotiates API versions, and logs in. These steps must finish by the deadline `until`.
 
@@ -109,6 +111,7 @@ class Connection:
         self._throttle_s = 0.0
         self.address = address
         self._client_id = client_id
+        self._claimed_name = claimed_name
         self._clock = clock
         self._last_correlation_id = 0
         self._ranges = BEFORE_AGREEMENT
@@ -299,10 +302,12 @@ class Connection:
 
     def _negotiate_versions(self, deadline: Deadline) -> ApiVersionsResponse:
         request = first_request()
+        if self._claimed_name:
+            set_tag(request, Tag.CLAIMED_NAME, self._claimed_name.encode(errors="replace"))
         response = self._ask(request, NEWEST_API_VERSIONS, deadline.until_s)
         deadline.on_progress()
         if wants_oldest(response):
-            response = self._ask(request, OLDEST_API_VERSIONS, deadline.until_s)
+            response = self._ask(first_request(), OLDEST_API_VERSIONS, deadline.until_s)
             deadline.on_progress()
         return agreement(response)
 

@@ -7,16 +7,19 @@ streams groups, and `any_group.py` finds a group of unknown type. Counterpart: t
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from copy import copy
 from functools import partial
 from itertools import groupby
 from typing import Final, NamedTuple, TypeVar
 
+from client.addresses import Address
 from client.client import Client, Node
-from client.errors import ClientError, RefusedError, UnreachableError, check
+from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
 from common.listing import some_of
 from protocol.errors import DecodeError, ErrorCode
 from protocol.exchange import api_key
+from protocol.extensions.tags import Tag, set_tag
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from protocol.schema import Message
@@ -372,17 +375,28 @@ def commit(
     member: tuple[str, int] = ("", -1),
     metadata: Mapping[TopicPartition, str] | None = None,
     epochs: Mapping[TopicPartition, int] | None = None,
+    *,
+    is_move: bool = False,
 ) -> None:
     """Commits offsets for a group.
 
     `member` is (member id, generation). If it is omitted, the group must have no members. `epochs` has the leader epoch
     of the last consumed record in each partition. With these epochs, the next consumer can detect a log truncation.
+    `is_move` makes Barnabas record the commit in its audit log.
 
     Thousands of offsets need several commits. If only some offsets are set, the error says which.
     """
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
     notes, known_epochs = metadata or {}, epochs or {}
+
+    def send(address: Address, request: OffsetCommitRequest) -> OffsetCommitResponse:
+        if is_move:
+            tagged = copy(request)
+            set_tag(tagged, Tag.GROUP_MOVE)
+            with suppress(UnsupportedApiError):  # Apache Kafka before 2.4 has no tagged fields.
+                return client.ask_at(address, tagged, OffsetCommitResponse, newest=9, oldest=8)
+        return client.ask_at(address, request, OffsetCommitResponse, newest=9)
 
     def attempt(part: Sequence[TopicPartition]) -> None:
         topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}
@@ -399,10 +413,10 @@ def commit(
         request = OffsetCommitRequest(
             group_id=group, member_id=member[0], generation_id_or_member_epoch=member[1], topics=list(topics.values())
         )
-        coordinator = client.coordinator(group, is_new=True)
+        address = client.coordinator(group, is_new=True).address
         codes = {
             TopicPartition(topic.name, each.partition_index): each.error_code
-            for topic in client.ask_at(coordinator.address, request, OffsetCommitResponse, newest=9).topics
+            for topic in send(address, request).topics
             for each in topic.partitions
         }
         done.update(key for key, code in codes.items() if not code)

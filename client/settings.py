@@ -49,6 +49,10 @@ class Settings(NamedTuple):
     By default, progress extends the deadline. This field is True if the user has set a time limit for the whole call,
     because that limit must not be exceeded.
     """
+    claimed_name: str = ""
+    """The person on whose behalf the client acts, for the audit log. It is sent as a tagged field of ApiVersions, which
+    Apache Kafka skips. Unlike a part of the client id, that field does not change which quotas apply.
+    """
 
 
 _TIMES: Final = {

@@ -128,6 +128,8 @@ cluster connections
 cluster connections shop --each
 cluster elect
 cluster scrub --throttle 50MB
+cluster audit --since 1d
+cluster audit -t orders
 cluster differences
 cluster keep-replica 1 orders:0 --dry-run
 cluster upgrade --dry-run

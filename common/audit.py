@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Final, TypeAlias
 
 import msgspec
@@ -18,16 +18,22 @@ logger = logging.getLogger("audit")
 VALUE_CHARACTERS_MAX: Final = 2000
 _PLAIN: Final = re.compile(r"[\w.,:/@*+-]+", re.ASCII)
 
-Fields: TypeAlias = Iterable[tuple[str, object]]
+Fields: TypeAlias = Sequence[tuple[str, object]]
 
 
 def format_fields(fields: Fields) -> str:
-    return " ".join(f"{_quote(name)}={_quote('' if value is None else str(value))}" for name, value in fields)
+    return " ".join(f"{_quote(to_text(name))}={_quote(to_text(value))}" for name, value in fields)
+
+
+def to_text(value: object) -> str:
+    """Returns a field's name or value as a text of limited length."""
+    text = "" if value is None else str(value)
+    if len(text) > VALUE_CHARACTERS_MAX:
+        return f"{text[:VALUE_CHARACTERS_MAX]}... ({len(text)} characters)"
+    return text
 
 
 def _quote(text: str) -> str:
-    if len(text) > VALUE_CHARACTERS_MAX:
-        text = f"{text[:VALUE_CHARACTERS_MAX]}... ({len(text)} characters)"
     if _PLAIN.fullmatch(text):
         return text
     return msgspec.json.encode(text.encode(errors="backslashreplace").decode()).decode()

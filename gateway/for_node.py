@@ -89,12 +89,14 @@ class _LogForwarder(logging.Handler):
     """Sends the gateway process's log messages to the node that started the process.
 
     The node adds the messages to its own log output. A message may report that the schema registry has denied a
-    request. The denial's details are then sent along, so that the node can track denied requests.
+    request. The denial's details are then sent along, so that the node can track denied requests. Likewise, an audit
+    line comes with its fields, for the node's history of changes.
     """
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
-            send_to_node((record.name, record.levelno, self.format(record), getattr(record, "denial", None)))
+            details = getattr(record, "denial", None), getattr(record, "change", None)
+            send_to_node((record.name, record.levelno, self.format(record), *details))
         except OSError:
             if record.levelno != logging.WARNING:  # Warnings now only say that the node has gone.
                 sys.stderr.write(f"{record.name} {self.format(record)}\n")

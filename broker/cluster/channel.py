@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import closing
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from broker.environment.environment import Clock, Random
@@ -86,6 +87,10 @@ class ForwardingChannel(ControllerChannel, Protocol):
     def forward(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
         """Forwards a client's request to the active controller. The response has the same API version as the
         request."""
+        ...
+
+    async def ask_controller(self, controller: Node, request: Message) -> Message:
+        """Sends one request to a certain controller, which need not be active. Raises ApiError and OSError."""
         ...
 
 
@@ -160,6 +165,10 @@ class ClusterControllerChannel:
     def forward(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
         return self._start(_PendingRequest(request, version, origin), self._timeout_s)
 
+    async def ask_controller(self, controller: Node, request: Message) -> Message:
+        with closing(self._connect(controller)) as peers:
+            return await peers.ask(request, request.SPEC.versions.highest)
+
     def _start(self, pending: _PendingRequest, timeout_s: float) -> asyncio.Future[Message]:
         loop = asyncio.get_running_loop()
         first = None
@@ -222,20 +231,23 @@ class ClusterControllerChannel:
 
     def _peers_at(self, node: Node) -> ControllerPeers:
         if self._peers is None or self._peers.address != node:
-            from broker.cluster.controller_peers import ControllerPeers  # a node by itself never needs it
-
             self._drop_peers()
-            self._peers = ControllerPeers(
-                self._node_id,
-                node,
-                self._timeout_s,
-                self._clock,
-                self._random,
-                self._security,
-                self._on_attempt,
-                self._generation,
-            )
+            self._peers = self._connect(node)
         return self._peers
+
+    def _connect(self, node: Node) -> ControllerPeers:
+        from broker.cluster.controller_peers import ControllerPeers  # a node by itself never needs it
+
+        return ControllerPeers(
+            self._node_id,
+            node,
+            self._timeout_s,
+            self._clock,
+            self._random,
+            self._security,
+            self._on_attempt,
+            self._generation,
+        )
 
     def _drop_peers(self) -> None:
         if self._peers is not None:

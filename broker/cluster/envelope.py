@@ -14,9 +14,10 @@ import ipaddress
 from collections.abc import Generator
 from typing import Final, NamedTuple
 
-from broker.security.origin import Origin
+from broker.security.origin import Origin, read_claimed_name
 from protocol.apis import APIS, request_class, request_header_version, response_class, response_header_version
 from protocol.errors import ApiError, DecodeError, ErrorCode
+from protocol.extensions.tags import Tag, set_tag
 from protocol.messages.create_topics import CreateTopicsResponse
 from protocol.messages.default_principal import DefaultPrincipalData
 from protocol.messages.describe_quorum import DescribeQuorumResponse
@@ -46,11 +47,14 @@ def wrap(request: Message, version: int, origin: Origin) -> EnvelopeRequest:
     )
     kind, _, name = origin.principal.partition(":")
     principal = DefaultPrincipalData(type=kind, name=name, token_authenticated=origin.is_by_token)
-    return EnvelopeRequest(
+    envelope = EnvelopeRequest(
         request_data=encode(header, request_header_version(key, version)) + encode(request, version),
         request_principal=PRINCIPAL_VERSION.to_bytes(2, "big") + encode(principal, PRINCIPAL_VERSION),
         client_host_address=_pack_address(origin.client_host),
     )
+    if origin.claimed_name:
+        set_tag(envelope, Tag.CLAIMED_NAME, origin.claimed_name.encode())
+    return envelope
 
 
 def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, None, ForwardedRequest]:
@@ -75,6 +79,7 @@ def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, Non
         listener_name,
         key,
         principal.token_authenticated,
+        read_claimed_name(envelope),
     )
     return ForwardedRequest(request, version, origin)
 

@@ -1,14 +1,15 @@
 """Describes, for the audit log (`broker/security/audit.py`), the changes that a controller request has made.
 
-Each function takes a request and its response, and yields only the changes that succeeded. Only fields that the
-function lists explicitly are logged, so passwords, salts and the HMACs of tokens cannot reach the log.
+Each function takes a request, its response and the image from before it, and yields only the changes that succeeded.
+Only fields that the function lists explicitly are logged, so passwords, salts and the HMACs of tokens cannot reach the
+log.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import copy
 from enum import IntEnum
 from functools import partial
@@ -17,13 +18,15 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from broker.metadata.config_keys import shown_value
-from broker.metadata.image import ConfigResourceType
-from broker.security.audit import Change, change, join_numbers, log_changes
+from broker.metadata.image import EMPTY_IMAGE, ConfigResource, ConfigResourceType, MetadataImage
+from broker.security.audit import AuditLog, Change, change, join_numbers
 from broker.security.origin import Origin
 from protocol import apis
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.errors import ApiError, ErrorCode
+from protocol.features import KRAFT_VERSION
 from protocol.ids import uuid_to_string
+from protocol.messages.alter_configs import AlterConfigsRequest
 from protocol.schema import Message
 
 _CONFIG_TYPES: Final = {
@@ -37,29 +40,38 @@ _UNCLEAN: Final = 1
 _DEFAULT: Final = "<default>"
 
 
-def audit(request: Message, origin: Origin, decided: asyncio.Future[Message]) -> asyncio.Future[Message]:
-    """Logs the request's changes once they are committed. They are logged even if the returned future is cancelled."""
+def audit_request(
+    audit: AuditLog, request: Message, origin: Origin, decided: asyncio.Future[Message], before: Sequence[MetadataImage]
+) -> asyncio.Future[Message]:
+    """Records the request's changes once they are committed, even if the returned future is cancelled.
+
+    By then, `before` has the image from which the request was decided. It stays empty for a request to Raft.
+    """
     if request.SPEC.key not in _DESCRIPTIONS or getattr(request, "validate_only", False):
         return decided
     if decided.done():
         if decided.exception() is None:
-            _log_outcome(request, origin, decided)
+            _record_outcome(audit, request, origin, before, decided)
         return decided
-    decided.add_done_callback(partial(_log_outcome, request, origin))
+    decided.add_done_callback(partial(_record_outcome, audit, request, origin, before))
     return asyncio.shield(decided)
 
 
-def _log_outcome(request: Message, origin: Origin, decided: asyncio.Future[Message]) -> None:
+def _record_outcome(
+    audit: AuditLog, request: Message, origin: Origin, before: Sequence[MetadataImage], decided: asyncio.Future[Message]
+) -> None:
     if decided.cancelled():
         return
     error = decided.exception()
     if isinstance(error, ApiError) and error.code == ErrorCode.NOT_CONTROLLER:
         # The next controller may commit the records, and it does not know who asked for them.
-        log_changes(origin, [change("unknown-outcome", request=type(request).__name__.removesuffix("Request"))])
+        unknown = change("unknown-outcome", request=type(request).__name__.removesuffix("Request"))
+        audit.record(origin, [unknown], is_metadata=True)
     elif error is None and not getattr(response := decided.result(), "error_code", ErrorCode.NONE):
         # Later steps add to the response's lists, and empty them, while a long log is still being written.
         own = replace(response, **{name: copy(getattr(response, name)) for name in response.__struct_fields__})
-        log_changes(origin, _DESCRIPTIONS[request.SPEC.key](request, own))
+        changes = _DESCRIPTIONS[request.SPEC.key](request, own, before[0] if before else EMPTY_IMAGE)
+        audit.record(origin, changes, is_metadata=True)
 
 
 def _successful(results: list[Any]) -> Iterator[Any]:
@@ -69,7 +81,7 @@ def _successful(results: list[Any]) -> Iterator[Any]:
 # Topics.
 
 
-def _created_topics(request: Any, response: Any) -> Iterator[Change]:
+def _created_topics(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     requested = {topic.name: topic for topic in request.topics}
     for result in _successful(response.topics):
         topic = requested[result.name]
@@ -90,18 +102,19 @@ def _created_topics(request: Any, response: Any) -> Iterator[Change]:
         )
 
 
-def _deleted_topics(_: Any, response: Any) -> Iterator[Change]:
+def _deleted_topics(_: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     for result in _successful(response.responses):
         yield change("delete-topic", topic=result.name, topic_id=uuid_to_string(result.topic_id))
 
 
-def _added_partitions(request: Any, response: Any) -> Iterator[Change]:
+def _added_partitions(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     counts = {topic.name: topic.count for topic in request.topics}
     for result in _successful(response.results):
-        yield change("add-partitions", topic=result.name, partitions=counts[result.name])
+        old = len(before.topics.by_name[result.name].partitions)
+        yield change("add-partitions", topic=result.name, partitions=counts[result.name], old_partitions=old)
 
 
-def _reassignments(request: Any, response: Any) -> Iterator[Change]:
+def _reassignments(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     targets = {
         (topic.name, each.partition_index): each.replicas for topic in request.topics for each in topic.partitions
     }
@@ -111,11 +124,17 @@ def _reassignments(request: Any, response: Any) -> Iterator[Change]:
             if replicas is None:
                 yield change("cancel-reassignment", topic=topic.name, partition=result.partition_index)
             else:
-                numbers = join_numbers(replicas)
-                yield change("reassign", topic=topic.name, partition=result.partition_index, replicas=numbers)
+                old = before.topics.by_name[topic.name].partitions[result.partition_index].replicas
+                yield change(
+                    "reassign",
+                    topic=topic.name,
+                    partition=result.partition_index,
+                    replicas=join_numbers(replicas),
+                    old_replicas=join_numbers(old),
+                )
 
 
-def _elections(request: Any, response: Any) -> Iterator[Change]:
+def _elections(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     kind = "unclean" if request.election_type == _UNCLEAN else "preferred"
     for topic in response.replica_election_results:
         if partitions := join_numbers(each.partition_id for each in _successful(topic.partition_result)):
@@ -125,7 +144,7 @@ def _elections(request: Any, response: Any) -> Iterator[Change]:
 # Settings.
 
 
-def _configs(action: str, request: Any, response: Any) -> Iterator[Change]:
+def _configs(action: str, request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     requested = {(each.resource_type, each.resource_name): each.configs for each in request.resources}
     for result in _successful(response.responses):
         kind, name = result.resource_type, result.resource_name
@@ -134,10 +153,15 @@ def _configs(action: str, request: Any, response: Any) -> Iterator[Change]:
             operation = _CONFIG_OPERATIONS[getattr(each, "config_operation", 0)]
             value = "" if operation == "unset" else shown_value(kind, each.name, each.value)
             fields.append((f"{operation}:{each.name}", value))
+        old = before.configs.of(ConfigResource(kind, name))
+        keys = [each.name for each in requested[kind, name]]
+        if isinstance(request, AlterConfigsRequest):  # It also removes the settings that it does not name.
+            keys += sorted(old.keys() - keys)
+        fields += [(f"old:{key}", shown_value(kind, key, old[key]) if key in old else _DEFAULT) for key in keys]
         yield Change(action, fields)
 
 
-def _quotas(request: Any, response: Any) -> Iterator[Change]:
+def _quotas(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     def entity_of(entry: Any) -> tuple[tuple[str, str | None], ...]:
         return tuple(sorted({each.entity_type: each.entity_name for each in entry.entity}.items()))
 
@@ -148,31 +172,35 @@ def _quotas(request: Any, response: Any) -> Iterator[Change]:
         # As in Kafka, the first entry of a repeated entity takes effect if it is valid, despite the error.
         is_repeated = counts.pop(entity, 0) > 1
         if entity in succeeded or is_repeated:
+            old = before.client_quotas.entities.get(entity, {})
             yield change(
                 "alter-quotas",
                 *((kind, _DEFAULT if name is None else name) for kind, name in entity),
                 *((f"unset:{each.key}", "") if each.remove else (f"set:{each.key}", each.value) for each in entry.ops),
                 *([("outcome", "unknown")] if is_repeated else []),
+                *((f"old:{each.key}", old.get(each.key, _DEFAULT)) for each in entry.ops),
             )
 
 
-def _features(request: Any, response: Any) -> Iterator[Change]:
+def _features(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     failed = {each.feature for each in response.results if each.error_code}
     for update in request.feature_updates:
         if update.feature not in failed:
-            yield change("update-feature", feature=update.feature, level=update.max_version_level)
+            # The image lacks the level of kraft.version, which Raft stores.
+            old = [] if update.feature == KRAFT_VERSION else [("old_level", before.features.level(update.feature))]
+            yield change("update-feature", *old, feature=update.feature, level=update.max_version_level)
 
 
 # ACLs, users and tokens.
 
 
-def _created_acls(request: Any, response: Any) -> Iterator[Change]:
+def _created_acls(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     for acl, result in zip(request.creations, response.results, strict=True):
         if not result.error_code:
             yield _acl_change("create-acl", acl, acl.resource_pattern_type)
 
 
-def _deleted_acls(_: Any, response: Any) -> Iterator[Change]:
+def _deleted_acls(_: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     for result in _successful(response.filter_results):
         for acl in _successful(result.matching_acls):
             yield _acl_change("delete-acl", acl, acl.pattern_type)
@@ -195,7 +223,7 @@ def _name_of(kind: type[IntEnum], number: int) -> str:
     return next((each.name for each in kind if each == number), str(number))
 
 
-def _users(request: Any, response: Any) -> Iterator[Change]:
+def _users(request: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     from protocol.sasl.scram import MECHANISMS_BY_TYPE  # few nodes ever have users
 
     succeeded = {each.user for each in _successful(response.results)}
@@ -205,12 +233,12 @@ def _users(request: Any, response: Any) -> Iterator[Change]:
                 yield change(action, user=each.name, mechanism=MECHANISMS_BY_TYPE[each.mechanism].name)
 
 
-def _created_token(_: Any, response: Any) -> Iterator[Change]:
+def _created_token(_: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     owner = f"{response.principal_type}:{response.principal_name}"
     yield change("create-token", token_id=response.token_id, owner=owner, expiry_ms=response.expiry_timestamp_ms)
 
 
-def _token_expiry(action: str, _: Any, response: Any) -> Iterator[Change]:
+def _token_expiry(action: str, _: Any, response: Any, before: MetadataImage) -> Iterator[Change]:
     """Describes the renewal or expiry of a delegation token. The token itself is not named: the request contains only
     the token's HMAC, which serves as the token's password.
     """
@@ -220,11 +248,11 @@ def _token_expiry(action: str, _: Any, response: Any) -> Iterator[Change]:
 # Nodes.
 
 
-def _node(action: str, id_field: str, request: Any, _: Any) -> Iterator[Change]:
+def _node(action: str, id_field: str, request: Any, _: Any, before: MetadataImage) -> Iterator[Change]:
     yield change(action, node=getattr(request, id_field))
 
 
-_DESCRIPTIONS: Final[Mapping[int | None, Callable[[Any, Any], Iterator[Change]]]] = {
+_DESCRIPTIONS: Final[Mapping[int | None, Callable[[Any, Any, MetadataImage], Iterator[Change]]]] = {
     apis.CREATE_TOPICS: _created_topics,
     apis.DELETE_TOPICS: _deleted_topics,
     apis.CREATE_PARTITIONS: _added_partitions,

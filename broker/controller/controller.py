@@ -127,6 +127,8 @@ class ControllerRequestContext(NamedTuple):
     requests. A client counts as an application unless it has the Alter permission on the cluster."""
     is_migration: bool
     """Whether the request comes from `barnabas migrate topics`."""
+    on_start: Callable[[MetadataImage], None] | None
+    """Is called with the image from which the request is decided."""
 
 
 class _DeferredResponse(NamedTuple):
@@ -296,6 +298,7 @@ class Controller:
         *,
         is_application: bool = False,
         is_migration: bool = False,
+        on_start: Callable[[MetadataImage], None] | None = None,
     ) -> Reply:
         """Queues a request, and returns a future for its response.
 
@@ -305,7 +308,9 @@ class Controller:
         """
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
-            request_context = ControllerRequestContext(version, requester, charge, is_application, is_migration)
+            request_context = ControllerRequestContext(
+                version, requester, charge, is_application, is_migration, on_start
+            )
             self._work.add(self._process_request(request, request_context, reply), lambda: _refuse(reply))
         else:
             _refuse(reply)
@@ -320,6 +325,8 @@ class Controller:
         try:
             if _is_late(request):
                 raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "the request timed out before it started")
+            if request_context.on_start is not None:
+                request_context.on_start(self._image)
             handler = _HANDLERS.get(type(request))
             if handler is not None:
                 decided = handler(self, request, request_context)

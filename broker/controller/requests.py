@@ -12,11 +12,13 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.controller.audited_changes import audit
+from broker.controller.audited_changes import audit_request
 from broker.controller.broker_monitor import BrokerMonitor, MonitoredConnection
 from broker.controller.controller import Controller
 from broker.controller.heartbeats import BrokerIncarnation
 from broker.environment.deferred import then
+from broker.metadata.image import MetadataImage
+from broker.security.audit import AuditLog
 from broker.security.origin import Origin
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge, MutationQuota
 from broker.security.required_acls import RequiredAcl, check
@@ -47,6 +49,7 @@ class ControllerRequests:
         raft: RaftDriver,
         monitor: BrokerMonitor,
         quota: MutationQuota,
+        audit: AuditLog,
         authorizer: Authorizer | None = None,
         required_acls: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
     ) -> None:
@@ -56,6 +59,7 @@ class ControllerRequests:
         self._authorizer = authorizer
         self._required_acls = required_acls or {}
         self._quota = quota
+        self._audit = audit
         self._controller = controller
         self._raft = raft
         self._monitor = monitor
@@ -107,6 +111,7 @@ class ControllerRequests:
 
     def _submit(self, request: Message, version: int, origin: Origin, charge: Charge) -> asyncio.Future[Message]:
         is_application = request.SPEC.key == apis.CREATE_TOPICS and not self._is_administrator(origin)
+        before: list[MetadataImage] = []
         decided = self._controller.handle(
             request,
             version,
@@ -114,8 +119,9 @@ class ControllerRequests:
             charge,
             is_application=is_application,
             is_migration=origin.client_id == MIGRATION_CLIENT_ID,
+            on_start=before.append,
         )
-        return audit(request, origin, decided)
+        return audit_request(self._audit, request, origin, decided, before)
 
     def _is_administrator(self, origin: Origin) -> bool:
         if self._authorizer is None:
@@ -150,9 +156,8 @@ class ControllerRequests:
             self._check(request, origin)
         except ApiError as error:
             return _failed_future(error)
-        return audit(
-            request, origin, self._raft.handle_request(key, version, request, listener_name=origin.listener_name)
-        )
+        decided = self._raft.handle_request(key, version, request, listener_name=origin.listener_name)
+        return audit_request(self._audit, request, origin, decided, ())
 
     def _check(self, request: Message, origin: Origin) -> None:
         """Raises ApiError if the sender is not authorized for the request."""

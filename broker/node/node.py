@@ -67,6 +67,8 @@ from broker.node.series_wiring import start_series
 from broker.node.status_sources import broker_sources, controller_sources
 from broker.node.wait_reporter import A_LEADER, WaitReporter
 from broker.repair.single_replicas import accept_lost_ends, find_lost_ends, select_acceptable
+from broker.security.audit_persister import AuditPersister, open_audit_file
+from common.audit import Fields
 from common.host_name import own_host_name
 from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
@@ -145,6 +147,7 @@ class Node:
         self.controller_server: Server | None = None
         self.controller_dispatcher: Dispatcher | None = None
         self._loading: asyncio.Future[None] | None = None
+        self._audit_persister: AuditPersister | None = None
         self._is_started = False
         self._has_replicas = False
         self._is_stopping = False
@@ -237,6 +240,7 @@ class Node:
             self._logs.spaces[self._config.metadata_log_dir],
             self.security.voter_conditions,
         )
+        self._down.push_async_callback(self._close_audit_history)
         self._down.push_async_callback(self._stop_controller_server)
         self._down.push_async_callback(self.quorum.close)
         await self.quorum.open(
@@ -245,6 +249,7 @@ class Node:
             incarnation,
             self._registered_endpoints(is_controller=True),
         )
+        self._open_audit_history()
         self.dynamic_config = DynamicConfig(self._config, self.security.check)
         if self._config.is_broker:
             self._make_broker(incarnation)
@@ -274,6 +279,26 @@ class Node:
             kept = MigratedIdentity(self._environment, [*self._config.log_dirs, self._config.metadata_log_dir])
             self.dynamic_config.add_listener(kept.settle)
             kept.settle(self.dynamic_config.layers)
+
+    def _open_audit_history(self) -> None:
+        # The plain environment keeps these writes out of the disk's reserved space and of the detection of slow disks.
+        environment, audit = self._plain_environment, self.quorum.audit
+        if environment.new_detached_executor is not None:
+            space = self._logs.spaces[self._config.metadata_log_dir]
+            self._audit_persister = AuditPersister(
+                audit.history,
+                open_audit_file(environment.files, space.path, self.cluster_id, self._config.node_id),
+                environment.new_detached_executor(),
+                lambda: not space.is_low,
+                self.quorum.metadata_log.end_offset,
+            )
+            audit.on_entry = self._audit_persister.save
+
+    async def _close_audit_history(self) -> None:
+        if self._audit_persister is not None:
+            self.quorum.audit.flush()
+            # A refused start leaves the directory as it was.
+            await self._audit_persister.close(self.quorum.metadata_log.end_offset if self._is_started else None)
 
     def _add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
         self.broker.refusal_monitor.add_denial(origin, operation, resource, name)
@@ -329,6 +354,7 @@ class Node:
             quotas=self.quorum.quotas,
             cluster_id=self._logs.cluster_id,
             statuses=controller_sources(self),
+            audit=self.quorum.audit,
             authorizer=self.quorum.authorizer,
             quorum_leader=lambda: requests.leader_id,
             requests=requests,
@@ -581,6 +607,9 @@ class Node:
     def add_registry_denial(self, user: str, operation: Operation, topic: str) -> None:
         if self.is_broker:
             self.broker.refusal_monitor.add_registry_denial(user, operation, topic)
+
+    def add_registry_change(self, fields: Fields) -> None:
+        self.quorum.audit.record_registry_change(fields)
 
     def describe_registry(self) -> RegistryStatus | None:
         return None if self.gateway is None else self.gateway.describe_registry()

@@ -46,6 +46,7 @@ from broker.network.traffic import Traffic
 from broker.node.generation import NodeGeneration, read_generation
 from broker.node.metadata_scrubber import MetadataScrubber
 from broker.node.outdated_marker import refuse_if_outdated, store_outdated
+from broker.security.audit import AuditLog
 from broker.security.quotas.node_quotas import NodeQuotas
 from common.peer_errors import PeerErrorLog
 from config.authorizer import super_users
@@ -216,6 +217,7 @@ class QuorumMember:
         self._is_open = True
         rules = NodeConfigRules(config)
         self.loader = MetadataLoader(clock, lambda: self.raft.high_watermark, self._on_fault, rules.is_known)
+        self.audit = AuditLog(clock, lambda: self.loader.image.offset)
         self.cache = MetadataCache(lambda: self.raft.kraft_version)
         if config.is_controller:
             self.controller = Controller(
@@ -239,7 +241,13 @@ class QuorumMember:
                 for key, api in served_on(ListenerKind.CONTROLLER).items()
             }
             self.requests = ControllerRequests(
-                self.controller, self.raft, self._broker_monitor, self.quotas.mutations, self.authorizer, acls
+                self.controller,
+                self.raft,
+                self._broker_monitor,
+                self.quotas.mutations,
+                self.audit,
+                self.authorizer,
+                acls,
             )
         listener_name = config.controller_listener_names[0]
         self.channel = ClusterControllerChannel(

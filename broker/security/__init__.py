@@ -15,7 +15,8 @@ denials, and `broker/environment/refusals.py` detects when they repeat. `broker/
 denials whose cause has been fixed, and `admin/diagnosis/grants.py` builds the ACL commands that would fix the remaining
 ones.
 
-A broker's request handlers write to the audit log with `log_changes` of `audit.py`. For controller requests,
-`broker/controller/audited_changes.py` writes the entries. When access is revoked, `broker/network/server/revocation.py`
-closes connections, `broker/controller/scram_users.py` removes tokens, and `gateway/http/logins.py` checks logins again.
+A broker's request handlers write to the audit log with `AuditLog` of `audit.py`. For controller requests,
+`broker/controller/audited_changes.py` writes the entries. `audit_history.py` keeps them, and `audit_persister.py` saves
+them. When access is revoked, `broker/network/server/revocation.py` closes connections,
+`broker/controller/scram_users.py` removes tokens, and `gateway/http/logins.py` checks logins again.
 """

@@ -6,10 +6,17 @@ arrives directly, inside an Envelope request, or from the broker in the same pro
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final
+
+import msgspec
+
+from protocol.extensions.tags import Tag, read_tag
+from protocol.schema import Message
+
+CLAIM_BYTES_MAX: Final = 64
 
 
-class Origin(NamedTuple):
+class Origin(msgspec.Struct, frozen=True, gc=False):
     correlation_id: int
     client_id: str | None
     principal: str
@@ -24,6 +31,8 @@ class Origin(NamedTuple):
     """Whether the client authenticated with a delegation token. A forwarded request keeps this flag in its Envelope
     request.
     """
+    claimed_name: str = ""
+    """The person who ran the command under `sudo`, according to the client. It is only for the audit log."""
 
     @property
     def is_own(self) -> bool:
@@ -33,6 +42,11 @@ class Origin(NamedTuple):
     @property
     def client(self) -> tuple[str, str]:
         return quota_client(self.principal, self.client_id)
+
+
+def read_claimed_name(request: Message) -> str:
+    """Returns the name that an ApiVersions or Envelope request carries for `Origin.claimed_name`, if any."""
+    return (read_tag(request, Tag.CLAIMED_NAME) or b"")[:CLAIM_BYTES_MAX].decode(errors="replace")
 
 
 def quota_client(principal: str, client_id: str | None) -> tuple[str, str]:

@@ -24,6 +24,7 @@ from broker.environment.errors import StartupError
 from broker.metadata.image import MetadataImage
 from broker.metadata.normalized_keys import normalizes_keys
 from broker.network.sockets import bind_all, bind_ipv6_loopback, close_all, start_listening
+from common.audit import Fields
 from common.backoff import Backoff
 from config.gateway import (
     REST_HTTPS_KEY,
@@ -85,14 +86,19 @@ RegistryDenialListener = Callable[[str, Operation, str], None]
 """A function that is called when the schema registry has denied a request. Its arguments are the user, the operation
 and the topic.
 """
-_LogRecord = tuple[str, int, str, tuple[str, Operation, str] | None]
+_LogRecord = tuple[str, int, str, tuple[str, Operation, str] | None, Fields | None]
 
 
 class GatewayLauncher:
     def __init__(
-        self, config: NodeConfig, environment: Environment, on_registry_denial: RegistryDenialListener
+        self,
+        config: NodeConfig,
+        environment: Environment,
+        on_registry_denial: RegistryDenialListener,
+        on_registry_change: Callable[[Fields], None],
     ) -> None:
         self._on_registry_denial = on_registry_denial
+        self._on_registry_change = on_registry_change
         self._config = config
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
@@ -333,10 +339,12 @@ class GatewayLauncher:
             self._watch()
 
     def _log_for_child(self, message: _LogRecord) -> None:
-        name, level, text, denial = message
+        name, level, text, denial, change = message
         logging.getLogger(name).log(level, "%s", text)
         if denial is not None:
             self._on_registry_denial(*denial)
+        if change is not None:
+            self._on_registry_change(change)
 
 
 def _refuse(bound: socket.socket) -> None:

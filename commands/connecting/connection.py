@@ -36,8 +36,13 @@ def open_client(
     """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)
-    settings = settings_of(properties, settings or Settings())
+    settings = with_sudo_user(settings_of(properties, settings or Settings()))
     return Client(parse_addresses(servers), settings, of_controllers=of_controllers, warn=_warn)
+
+
+def with_sudo_user(settings: Settings) -> Settings:
+    """Adds the name of the person who runs this command under `sudo`, which nodes write to the audit log."""
+    return settings._replace(claimed_name=os.environ.get("SUDO_USER", ""))
 
 
 def key_values(texts: Sequence[str]) -> dict[str, str]:

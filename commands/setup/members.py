@@ -17,7 +17,7 @@ from client.cluster import brokers, describe_quorum
 from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.settings import Settings, settings_of
-from commands.connecting.connection import open_client
+from commands.connecting.connection import open_client, with_sudo_user
 from commands.connecting.target import Target
 from commands.setup.cluster_key import ClusterKey
 from commands.setup.host_checks import check_reachable
@@ -120,7 +120,7 @@ def connect_with_key(
         **build_trust(authority.pem),
     }
     bootstrap = parse_addresses(",".join(map(str, addresses)))
-    return Client(bootstrap, settings_of(properties, settings), of_controllers=of_controllers)
+    return Client(bootstrap, with_sudo_user(settings_of(properties, settings)), of_controllers=of_controllers)
 
 
 def is_node_at(key: ClusterKey, address: str) -> bool:

@@ -1,5 +1,5 @@
 """Writes an audit log line for each change to the schema registry. Only the registry instance that is the leader writes
-these lines."""
+these lines. A registry that runs in a node also passes the change on to that node's history."""
 
 from __future__ import annotations
 
@@ -30,4 +30,5 @@ def log_change(request: Request, user: str, response: object) -> None:
     elif request.path[0] == "subjects":
         fields["version"] = ",".join(map(str, response if isinstance(response, list) else [response]))
         fields["permanent"] = str(request.flag("permanent")).lower()
-    logger.info("%s", format_fields(fields.items()))
+    pairs = [(name, "" if value is None else str(value)) for name, value in fields.items()]
+    logger.info("%s", format_fields(pairs), extra={"change": pairs})

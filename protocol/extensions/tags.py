@@ -41,6 +41,8 @@ class Tag(IntEnum):
     UNOWNED_PARTITIONS = 10_062
     SYNCED_MARKERS = 10_080
     CERTAIN_SEQUENCES = 10_090
+    CLAIMED_NAME = 10_100
+    GROUP_MOVE = 10_101
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:

@@ -7,7 +7,7 @@ ReplicaManager.alterReplicaLogDirs.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.security.audit import change, log_changes
+from broker.security.audit import change
 from common.escaping import find_escaped
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
@@ -45,5 +45,5 @@ def _move(topic_partition: TopicPartition, path: str, context: RequestContext) -
     except ApiError as error:
         return error.code
     topic, partition = topic_partition
-    log_changes(context.origin, [change("move-replica", topic=topic, partition=partition, log_dir=path)])
+    context.node.audit.record(context.origin, [change("move-replica", topic=topic, partition=partition, log_dir=path)])
     return ErrorCode.NONE

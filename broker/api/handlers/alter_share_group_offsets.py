@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from operator import attrgetter
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import require_share_state_topic, share_requests
 from broker.coordinator.share_state.values import NO_START_OFFSET, SharePartitionKey, StateResult, refusal
-from broker.security.audit import change, join_offsets, log_changes
+from broker.security.audit import describe_move
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition
@@ -41,17 +42,18 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
             keys[partition] = SharePartitionKey(request.group_id, by_name[name].id, index)
     if keys:
         await require_share_state_topic(context)
+    summaries = await requests.summaries(keys.values())
     altered = await requests.alter_offsets(request.group_id, {key: requested[each] for each, key in keys.items()})
     moved: dict[str, dict[int, int]] = {}
+    old: dict[str, dict[int, object]] = defaultdict(dict)
     for partition, key in keys.items():
         if not altered[key].error:
             moved.setdefault(partition.topic, {})[partition.partition] = requested[partition]
-    log_changes(
+        if (summary := summaries[key]).error or summary.start_offset != NO_START_OFFSET:
+            old[partition.topic][partition.partition] = "unknown" if summary.error else summary.start_offset
+    context.node.audit.record(
         context.origin,
-        (
-            change("set-share-offsets", group=request.group_id, topic=name, offsets=join_offsets(offsets))
-            for name, offsets in moved.items()
-        ),
+        (describe_move("set-share-offsets", request.group_id, name, moved[name], old[name]) for name in moved),
     )
     topics = {
         name: Topic(topic_name=name, topic_id=by_name[name].id if name in by_name else ZERO_UUID)

@@ -17,6 +17,7 @@ from broker.api.api import BACKUP_API
 from broker.api.handlers.context import AnyContext, HandlerResult, NodeServices
 from broker.metadata.encoded import EncodedResponse, encode_response
 from broker.network.server.login_steps import refuse_login
+from broker.security.origin import read_claimed_name
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID
@@ -50,6 +51,8 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
     version = context.api_version
     if version >= 3:
         _note_software(request, context)
+    if request.unknown_tagged_fields:
+        context.connection.login.claimed_name = read_claimed_name(request)
     node = context.node
     if (request.cluster_id is None) != (request.node_id == -1):
         raise ApiError(ErrorCode.INVALID_REQUEST, "the cluster id and the node id must be given together")

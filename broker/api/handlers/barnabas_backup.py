@@ -24,6 +24,7 @@ The calls in `_CLIENT_CALLS` do not need that permission, so they must fit withi
 """
 _CLIENT_CALLS: Final[dict[str, tuple[str, Operation | None]]] = {
     "ListConnections": ("list_connections", Operation.ALTER),
+    "ReadAudit": ("read_audit", Operation.ALTER),
     "ReadSeries": ("read_series", None),
     "CheckPermission": ("check_permission", None),
 }

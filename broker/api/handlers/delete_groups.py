@@ -12,7 +12,7 @@ from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.coordinator.runtime.results import ResultOrFuture, map_result, query_in_batches
-from broker.security.audit import change, log_changes
+from broker.security.audit import change
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -37,7 +37,7 @@ def handle(request: DeleteGroupsRequest, context: RequestContext) -> HandlerResu
 def _delete(context: RequestContext, group_ids: Sequence[str]) -> ResultOrFuture[list[Result]]:
     def audit(results: list[Result]) -> list[Result]:
         deleted = [each.group_id for each in results if not each.error_code]
-        log_changes(context.origin, (change("delete-group", group=each) for each in deleted))
+        context.node.audit.record(context.origin, (change("delete-group", group=each) for each in deleted))
         return results
 
     return map_result(context.node.groups.delete_groups(group_ids), audit)

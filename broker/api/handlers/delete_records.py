@@ -20,6 +20,7 @@ from broker.api.handlers.partition_waits import PartitionWaits
 from broker.environment.deferred import then
 from broker.environment.time_slicing import finish_in_slices, start_in_slices
 from broker.replication.replica import Replica
+from broker.security.audit import change, join_offsets
 from config.protection import PROTECTED
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode, StorageError
@@ -182,6 +183,8 @@ def _audit(made: list[_Deletion], context: RequestContext) -> Iterator[None]:
             by_topic.setdefault(topic, {})[partition] = each.offset
     for topic, offsets in by_topic.items():
         context.node.record_deletions.add(context.origin, topic, offsets)
+        deleted = change("delete-records", topic=topic, before=join_offsets(offsets))
+        context.node.audit.record(context.origin, [deleted], with_lines=False)
         yield
 
 

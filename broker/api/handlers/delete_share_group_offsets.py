@@ -7,7 +7,7 @@ from __future__ import annotations
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import share_requests
 from broker.coordinator.share_state.values import refusal
-from broker.security.audit import change, log_changes
+from broker.security.audit import change
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID
@@ -25,7 +25,7 @@ async def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContex
     ids = {name: by_name[name].id for name in names if name in by_name and name not in refused}
     results = await requests.delete_offsets(request.group_id, list(ids.values()))
     deleted = [name for name, topic_id in ids.items() if topic_id in results and not results[topic_id].error]
-    log_changes(
+    context.node.audit.record(
         context.origin, (change("delete-share-offsets", group=request.group_id, topic=name) for name in deleted)
     )
 

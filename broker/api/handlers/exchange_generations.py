@@ -1,5 +1,5 @@
 """Handles the private BarnabasBackup API on a controller listener. Two nodes use this call to exchange their
-generations.
+generations. A broker also passes on `ReadAudit` calls.
 
 Each restore from a backup has an id. A node's generation is the id of the restore that produced the node's data.
 """
@@ -9,15 +9,18 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from broker.api.handlers.context import ControllerContext
+from broker.api.handlers.context import ControllerContext, HandlerResult
 from broker.network.server.outcome import CloseConnectionError
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.audit_call import ReadAudit
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, decode_call, read_call_tag
 
 GENERATION_BYTES_MAX: Final = 64
 
 
-def handle(request: BarnabasBackupRequest, context: ControllerContext) -> BarnabasBackupResponse:
+def handle(request: BarnabasBackupRequest, context: ControllerContext) -> HandlerResult:
+    if read_call_tag(request.call) == ReadAudit.__name__:
+        return _read_audit(request.call, context)
     text = bytes(request.call).decode("ascii", "replace")
     if len(text) > GENERATION_BYTES_MAX or not text.isprintable():
         raise ApiError(ErrorCode.INVALID_REQUEST)
@@ -25,3 +28,9 @@ def handle(request: BarnabasBackupRequest, context: ControllerContext) -> Barnab
     with suppress(CloseConnectionError):  # The other node needs the response to say why it is rejected.
         context.node.check_generation(context.connection)
     return BarnabasBackupResponse(reply=context.node.generation().encode())
+
+
+async def _read_audit(call: bytes, context: ControllerContext) -> BarnabasBackupResponse:
+    from broker.api.handlers.read_audit import read_own_history  # only needed on a controller that is not a broker
+
+    return BarnabasBackupResponse(reply=await read_own_history(decode_call(call, ReadAudit), context.node, []))

@@ -89,7 +89,8 @@ def _change_log_levels(
     line = [audit.change("alter-log-levels", *fields, broker=broker)]
     # The change may turn the audit log itself off or on, and has to appear in both cases.
     was_enabled = audit_logger.isEnabledFor(logging.INFO)
-    audit.log_changes(context.origin, line)
+    if was_enabled:
+        context.node.audit.record(context.origin, line)
     broker_loggers.change(changes, validate_only=False)
     if not was_enabled:
-        audit.log_changes(context.origin, line)
+        context.node.audit.record(context.origin, line)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.runtime.results import ResultOrFuture, map_result
-from broker.security.audit import change, join_numbers, log_changes
+from broker.security.audit import change, join_numbers
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
@@ -43,7 +43,7 @@ def handle(request: OffsetDeleteRequest, context: RequestContext) -> ResultOrFut
         for topic in () if response.error_code else response.topics:
             if deleted := join_numbers(each.partition_index for each in topic.partitions if not each.error_code):
                 changes.append(change("delete-offsets", group=request.group_id, topic=topic.name, partitions=deleted))
-        log_changes(context.origin, changes)
+        context.node.audit.record(context.origin, changes)
         return _with_refused(response, refused)
 
     return map_result(result, respond)

@@ -33,7 +33,7 @@ REAUTHENTICATING: Final = LoginState.REAUTHENTICATING
 
 
 class ConnectionLogin:
-    __slots__ = ("_security", "authentication", "session", "state")
+    __slots__ = ("_security", "authentication", "claimed_name", "session", "state")
 
     def __init__(self, security: ListenerSecurity) -> None:
         self._security = security
@@ -41,6 +41,8 @@ class ConnectionLogin:
         """The SASL authentication in progress, if any."""
         self.session: Session | None = None
         """The current SASL session, if any."""
+        self.claimed_name = ""
+        """See `Origin.claimed_name`."""
         self.state = TLS_HANDSHAKE
         if not security.is_over_tls:
             self.on_secured()

@@ -39,6 +39,7 @@ def add(parser: argparse.ArgumentParser) -> None:
 
     _add_connections(actions)
     _add_differences(actions)
+    _add_audit(actions)
     _add_can_stop(actions)
     add_balance_actions(actions, _run)
     _add_reassign(actions)
@@ -98,6 +99,26 @@ def _add_differences(actions: Actions) -> None:
     )
     keep.add_argument("--dry-run", action="store_true", help="only check, and show the replicas that would be copied")
     keep.add_argument("--discard", action="store_true", help="delete records if a disk has no space to set them aside")
+
+
+def _add_audit(actions: Actions) -> None:
+    audit = add_action(actions, "audit", _run, "show who has changed what (exit code 1 if a node does not tell)")
+    audit.add_argument(
+        "--since", type=_parse_time, metavar="TIME", help="only changes from this time on: 2026-01-31T09:30, or 2h"
+    )
+    audit.add_argument("--until", type=_parse_time, metavar="TIME", help="only changes before this time")
+    audit.add_argument("--user", metavar="NAME", help="only changes by this user, or by this person under sudo")
+    audit.add_argument("-t", "--topic", metavar="TOPIC", help="only changes of this topic, its ACLs and its schemas")
+    audit.add_argument("--routine", action="store_true", help="include routine changes, such as Kafka Streams' purges")
+    count = audit.add_mutually_exclusive_group()
+    count.add_argument("-n", "--num", type=int, default=100, metavar="N", help="the newest N changes (default: 100)")
+    count.add_argument("--all", action="store_true", help="all changes that the nodes have kept")
+
+
+def _parse_time(text: str) -> int:
+    from admin.offsets import parse_time_spec  # See `_run`.
+
+    return parse_time_spec(text)
 
 
 def _add_can_stop(actions: Actions) -> None:
@@ -185,6 +206,8 @@ def _run(options: argparse.Namespace) -> int:
             from commands.client.operations.connections import run
         case "scrub":
             from commands.client.operations.scrub import run
+        case "audit":
+            from commands.client.operations.audit import run
         case "differences":
             from commands.client.operations.differences import run
         case "keep-replica":

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 from gateway.console.request_context import RequestContext
 from gateway.console.views import (
     access,
+    audit,
     connections,
     groups,
     nodes,
@@ -61,4 +62,5 @@ VIEWS: Final = (
     View("/access/connections", "access/connections.html", connections.applications),
     View("/access/acls", "access/acls.html", access.acls),
     View("/access/quotas", "access/quotas.html", access.quotas),
+    View("/access/audit", "access/audit.html", audit.changes),
 )

@@ -6,7 +6,10 @@ import re
 
 from client.addresses import parse_addresses
 from client.client import Client
+from client.groups import commit
 from config.authorizer import STANDARD
+from protocol.extensions.files import AUDIT_HISTORY
+from protocol.ids import TopicPartition
 from tests.support.kafka_commands import Commands
 from tests.support.node import running_node
 from tests.support.queues import new_queue
@@ -14,6 +17,7 @@ from tests.support.wire import produce
 
 SETTINGS = {"authorizer.class.name": STANDARD, "super.users": "User:ANONYMOUS"}
 LINE = re.compile(r" audit +principal=User:ANONYMOUS address=127\.0\.0\.1 client_id=\S+ action=(.*)")
+SECRET = "listener.name.plaintext.ssl.key.password"
 ACL = (
     "permission=ALLOW acl_principal=User:bob host=* operation=WRITE resource_type=TOPIC pattern=LITERAL resource=orders"
 )
@@ -28,18 +32,22 @@ def test_each_change_is_logged_once_with_its_sender_and_without_secrets(tmp_path
         for value in (b"a", b"b", b"c"):
             assert not produce(node.bootstrap, "orders", value)
         new_queue(client, "workers", "orders")
+        commit(client, "ordinary", {TopicPartition("orders", 0): 1})
         for line in (
             "topic alter orders -p 2",
             "config set topic orders segment.ms=600000",
             "config unset topic orders segment.ms",
-            "config set broker 1 listener.name.plaintext.ssl.key.password=s3cret-key",
+            f"config set broker 1 {SECRET}=s3cret-key",
+            f"config set broker 1 {SECRET}=s3cret-too",
             "acl allow User:bob write topic orders",
             "acl remove User:bob -y",
             f"user create bob --mechanism SCRAM-SHA-512 --password-file {tmp_path}/password",
             "user delete bob -y",
             "quota set user bob producer_byte_rate=1000",
             "group seek readers -t orders --to start -y",
+            "group seek readers -t orders --to end -y",
             "group seek others -t orders --to start -y",
+            "group seek workers -t orders:0 --to end -y",
             "group delete-offsets readers -t orders -y",
             "group delete others -y",
             "group delete-offsets workers -t orders -y",
@@ -50,21 +58,33 @@ def test_each_change_is_logged_once_with_its_sender_and_without_secrets(tmp_path
             "kafka-configs --alter --broker-logger 1 --delete-config audit",
         ):
             run.text(line)
+        history = [each for each in run.rows("cluster audit") if not each["fields"].get("topic", "").startswith("__")]
         assert node.stop() == 0
+    assert b"s3cret" not in (node.data / AUDIT_HISTORY).read_bytes()
+    # The history has each deletion at once, and does not depend on log levels.
+    assert [each["action"] for each in history[-7:]] == [
+        *["delete-records"] * 3,
+        *["delete-topic", "alter-log-levels", "create-topic", "alter-log-levels"],
+    ]
     text = node.log_text()
     assert "s3cret" not in text
     assert [re.sub(r" topic_id=\S+", "", each) for each in LINE.findall(text) if "topic=__" not in each] == [
         "create-topic topic=orders partitions=1 replication_factor=1 set:retention.ms=-1",
-        "set-share-offsets group=workers topic=orders offsets=0:0",
-        "add-partitions topic=orders partitions=2",
-        "alter-settings topic=orders set:segment.ms=600000",
-        'alter-settings topic=orders unset:segment.ms=""',
-        'alter-settings broker=1 set:listener.name.plaintext.ssl.key.password="<hidden>"',
+        "set-share-offsets group=workers topic=orders offsets=0:0 old_offsets=0:none",
+        "add-partitions topic=orders partitions=2 old_partitions=1",
+        'alter-settings topic=orders set:segment.ms=600000 old:segment.ms="<default>"',
+        'alter-settings topic=orders unset:segment.ms="" old:segment.ms=600000',
+        f'alter-settings broker=1 set:{SECRET}="<hidden>" old:{SECRET}="<default>"',
+        f'alter-settings broker=1 set:{SECRET}="<hidden>" old:{SECRET}="<hidden>"',
         f"create-acl {ACL}",
         f"delete-acl {ACL}",
         "set-credential user=bob mechanism=SCRAM-SHA-512",
         "delete-credential user=bob mechanism=SCRAM-SHA-512",
-        "alter-quotas user=bob set:producer_byte_rate=1000.0",
+        'alter-quotas user=bob set:producer_byte_rate=1000.0 old:producer_byte_rate="<default>"',
+        "set-offsets group=readers topic=orders offsets=0:0,1:0 old_offsets=0:none,1:none",
+        "set-offsets group=readers topic=orders offsets=0:3,1:0 old_offsets=0:0,1:0",
+        "set-offsets group=others topic=orders offsets=0:0,1:0 old_offsets=0:none,1:none",
+        "set-share-offsets group=workers topic=orders offsets=0:3 old_offsets=0:0",
         "delete-offsets group=readers topic=orders partitions=0,1",
         "delete-group group=others",
         "delete-share-offsets group=workers topic=orders",

@@ -52,6 +52,7 @@ WITH_DATA: Final = {
     "/access/connections": "Single connections",
     "/access/acls": MARKUP,
     "/access/quotas": MARKUP,
+    "/access/audit": "Routine changes",
     "/new-topic": "Replicas",
     "/topics/orders/delete": MARKUP,
     "/topics/orders/empty": "cannot be recovered",
@@ -88,6 +89,7 @@ EMPTY: Final = {
     "/access/connections": "Single connections",
     "/access/acls": "ACLs",
     "/access/quotas": "There are no quotas",
+    "/access/audit": "Routine changes",
 }
 """The pages that every cluster has, with a text that they have in an empty one."""
 OF_TOPIC: Final = ("", "/charts", "/partitions", "/groups", "/settings", "/produce", "/delete")

@@ -13,6 +13,8 @@ full ones up to cf06b05 lack.
 From e9c24e5 on, the full archives and the backups have the cluster file that the node applied, in `apply/`. From
 327f187 on, the data directories have the console's history (`barnabas-series`).
 
+`audit/` has the history of changes (`barnabas-audit`) in each version of its format.
+
 `backups/` has a backup of each format version. `python -m tests.features.upgrades.backup CHECKOUT` adds one.
 
 `encrypted/` has an encrypted backup with its cluster key, for each format of the two. The key protects nothing else.

@@ -28,6 +28,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.registrations import Endpoint
 from broker.metadata.snapshots import SnapshotGenerator
+from broker.security.audit import AuditLog
 from credentials.outgoing import OPEN
 from protocol.features import supported_features
 from protocol.ids import OffsetAndEpoch
@@ -87,7 +88,9 @@ class Node:
             self.faults.append,
             local_incarnation=uuid(incarnation),
         )
-        requests = ControllerRequests(self.controller, self.driver, cast(Any, None), no_quotas(clock).mutations)
+        requests = ControllerRequests(
+            self.controller, self.driver, cast(Any, None), no_quotas(clock).mutations, AuditLog(clock, lambda: 0)
+        )
         self.channel = ClusterControllerChannel(1, requests, lambda: None, clock, SeededRandom(), DEADLINE_S, OPEN)
         self.lifecycle = BrokerLifecycle(
             BrokerIdentity(

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Any, cast
 
 import pytest
+from msgspec.structs import replace
 
 from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
@@ -21,6 +22,7 @@ from broker.environment.time_slicing import run_to_completion
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.network.server.listeners import Server, ServerLimits
 from broker.network.sockets import bind
+from broker.security.audit import AuditLog
 from broker.security.listener_security import ListenerSecurity
 from broker.security.origin import Origin
 from config.properties import load_node_config
@@ -49,7 +51,10 @@ class RemoteController:
         watch = BrokerMonitor(node_id, self.node.controller, "PLAINTEXT", self._accepts)
         # Raft's own requests are tested elsewhere.
         self.quotas = no_quotas(SystemClock())
-        self.requests = ControllerRequests(self.node.controller, cast(Any, None), watch, self.quotas.mutations)
+        self.audit = AuditLog(SystemClock(), lambda: 0)
+        self.requests = ControllerRequests(
+            self.node.controller, cast(Any, None), watch, self.quotas.mutations, self.audit
+        )
         self.server: Server | None = None
 
     async def _accepts(self, host: str, port: int, timeout_s: float) -> bool:
@@ -64,6 +69,7 @@ class RemoteController:
             quotas=self.quotas,
             cluster_id="cluster",
             statuses={},
+            audit=self.audit,
             authorizer=None,
             quorum_leader=lambda: None,
             generation=str,
@@ -236,10 +242,10 @@ async def test_an_envelope_is_answered_as_its_request_would_be(bench: Bench) -> 
 
 
 def test_the_original_caller_is_passed_through() -> None:
-    origin = Origin(5, None, "User:with:colons", "::1", "PLAINTEXT")
+    origin = Origin(5, None, "User:with:colons", "::1", "PLAINTEXT", claimed_name="zoë")
     request = CreateTopicsRequest(timeout_ms=7)
     forwarded = run_to_completion(unwrap(wrap(request, 7, origin), "CONTROLLER"))
-    assert forwarded == (request, 7, origin._replace(listener_name="CONTROLLER", api_key=19))
+    assert forwarded == (request, 7, replace(origin, listener_name="CONTROLLER", api_key=19))
 
 
 async def test_the_controller_receives_the_original_caller(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -258,4 +264,4 @@ async def test_the_controller_receives_the_original_caller(bench: Bench, monkeyp
     in_process = ClusterControllerChannel(1, first.requests, lambda: None, SystemClock(), SystemRandom(), 20.0, OPEN)
     await in_process.forward(creation("u"), 7, ORIGIN)
     in_process.close()
-    assert told == [ORIGIN._replace(listener_name="CONTROLLER", api_key=19), ORIGIN]
+    assert told == [replace(ORIGIN, listener_name="CONTROLLER", api_key=19), ORIGIN]

@@ -172,7 +172,7 @@ def test_few_filters_may_look_at_all_acls() -> None:
 
 
 async def test_without_an_authorizer_nobody_changes_acls() -> None:
-    requests = ControllerRequests(cast(Any, None), cast(Any, None), cast(Any, None), cast(Any, None))
+    requests = ControllerRequests(*[cast(Any, None)] * 5)
     asker = Origin(1, "client", "User:ANONYMOUS", "127.0.0.1", "CONTROLLER")
     for request in (CreateAclsRequest(creations=[creation()]), DeleteAclsRequest(filters=[a_filter()])):
         with pytest.raises(ApiError) as refusal:

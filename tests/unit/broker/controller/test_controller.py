@@ -18,6 +18,7 @@ from broker.metadata.bootstrap import BootstrapMetadata, default_bootstrap
 from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.unsupported import UnsupportedMetadataError
+from broker.security.audit import AuditLog
 from credentials.outgoing import OPEN
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.tags import Tag, set_tag
@@ -505,7 +506,9 @@ async def test_leaders_go_back_to_their_preferred_replicas() -> None:
 
 def channel_to(node: Node, timeout_s: float) -> ClusterControllerChannel:
     quota = no_quotas(node.clock).mutations
-    requests = ControllerRequests(node.controller, cast(Any, None), cast(Any, None), quota)
+    requests = ControllerRequests(
+        node.controller, cast(Any, None), cast(Any, None), quota, AuditLog(node.controller.clock, lambda: 0)
+    )
     return ClusterControllerChannel(1, requests, lambda: None, node.clock, SeededRandom(), timeout_s, OPEN)
 
 

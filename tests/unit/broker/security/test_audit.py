@@ -4,21 +4,36 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from types import SimpleNamespace
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from broker.cluster.channel import FORWARDABLE
 from broker.controller import audited_changes
+from broker.metadata.image import ClientQuotasImage, ConfigResource, ConfigsImage, MetadataImage, TopicsImage
 from broker.security import audit
-from broker.security.audit import RecordDeletionLog, change, log_changes
+from broker.security.audit import AuditLog, RecordDeletionLog, change, describe_move
 from broker.security.origin import Origin
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
+from tests.support.clock import ManualClock
 from tests.support.waiting import until
 
 ALICE = Origin(1, "cli", "User:alice", "10.0.0.7", "PLAINTEXT")
 SENDER = "principal=User:alice address=10.0.0.7 client_id=cli "
+BEFORE = MetadataImage(
+    configs=ConfigsImage(
+        {ConfigResource(4, ""): {"ssl.key.password": "s3cret", "old.key": "s3cret", "log.roll.ms": "5"}}
+    ),
+    client_quotas=ClientQuotasImage({(("user", None),): {"request_percentage": 50.0}}),
+    topics=TopicsImage(by_name={"t": SimpleNamespace(partitions={1: SimpleNamespace(replicas=(1, 2))})}),
+)
+
+
+def new_log():
+    return AuditLog(ManualClock(), lambda: 0)
 
 
 @pytest.fixture
@@ -34,27 +49,29 @@ def message(cls, **values):
 
 async def decide(key, request, response):
     decided = asyncio.get_running_loop().create_future()
-    waiting = audited_changes.audit(message(apis.request_class(key), **request), ALICE, decided)
+    waiting = audited_changes.audit_request(
+        new_log(), message(apis.request_class(key), **request), ALICE, decided, [BEFORE]
+    )
     decided.set_result(message(apis.response_class(key), **response))
     await waiting
 
 
 def test_a_client_cannot_forge_a_field_or_a_line(lines):
-    origin = ALICE._replace(client_id='x" principal=User:bob\n\udce9')
-    log_changes(origin, [change("delete-group", group="a b=c", long="x" * 5000)])
+    origin = replace(ALICE, client_id='x" principal=User:bob\n\udce9')
+    new_log().record(origin, [change("delete-group", group="a b=c", long="x" * 5000)])
     (line,) = lines()
     assert 'client_id="x\\" principal=User:bob\\n\\\\udce9" action=delete-group group="a b=c"' in line
     assert line.endswith('... (5000 characters)"') and len(line) < 2200
 
 
 def test_a_node_does_not_pass_for_an_anonymous_client(lines):
-    log_changes(ALICE._replace(listener_name=""), [change("create-topic")])
+    new_log().record(replace(ALICE, listener_name=""), [change("create-topic")])
     assert lines()[0].startswith("principal=this-node ")
 
 
 async def test_many_changes_are_logged_over_several_loop_iterations(lines):
-    log_changes(ALICE, (change("delete-group", group=number) for number in range(200)))
-    assert len(lines()) == audit.LINES_AT_ONCE
+    new_log().record(ALICE, (change("delete-group", group=number) for number in range(200)))
+    assert len(lines()) == audit.CHANGES_AT_ONCE
     await until(lambda: len(lines()) == 200)
 
 
@@ -64,7 +81,7 @@ async def test_record_deletions_within_the_interval_become_one_line(lines, monke
     for offsets in ({0: 1}, {0: 2}, {1: 7}, {0: 3}):
         deletions.add(ALICE, "t", offsets)
     deletions.add(ALICE, "u", {0: 1})
-    deletions.add(ALICE._replace(principal="User:bob"), "t", {0: 9})
+    deletions.add(replace(ALICE, principal="User:bob"), "t", {0: 9})
     assert len(lines()) == 3 and lines()[0] == "action=delete-records topic=t before=0:1 requests=1"
     await until(lambda: not deletions._held)
     assert lines()[3:] == ["action=delete-records topic=t before=0:3,1:7 requests=3"]
@@ -80,6 +97,15 @@ async def test_no_record_deletion_is_lost_at_the_limit_or_at_shutdown(lines, mon
     assert len(lines()) == 6
 
 
+def test_a_move_lists_few_partitions_and_prefers_those_that_have_changed():
+    offsets = dict.fromkeys(range(12_000), 5)
+    old = dict.fromkeys(range(11998), 5) | {11_998: 9}
+    fields = dict(describe_move("set-offsets", "g", "t", offsets, old).fields)
+    assert fields["offsets"].endswith(",29:5,11998:5,11999:5")
+    assert fields["old_offsets"].endswith(",29:5,11998:9,11999:none")
+    assert fields["omitted_partitions"] == 12_000 - audit.MOVED_OFFSETS_MAX
+
+
 def test_every_forwarded_change_is_audited():
     reads = {apis.LIST_PARTITION_REASSIGNMENTS, apis.DESCRIBE_QUORUM}
     assert audited_changes._DESCRIPTIONS.keys() == FORWARDABLE - reads
@@ -88,7 +114,7 @@ def test_every_forwarded_change_is_audited():
 async def test_a_change_is_logged_although_its_caller_has_stopped_waiting(lines):
     decided = asyncio.get_running_loop().create_future()
     key = apis.UNREGISTER_BROKER
-    audited_changes.audit(apis.request_class(key)(broker_id=3), ALICE, decided).cancel()
+    audited_changes.audit_request(new_log(), apis.request_class(key)(broker_id=3), ALICE, decided, [BEFORE]).cancel()
     await asyncio.sleep(0)
     decided.set_result(apis.response_class(key)())
     await until(lambda: lines() == ["action=unregister-broker node=3"])
@@ -106,7 +132,9 @@ async def test_only_a_controller_that_resigns_logs_a_failure(lines, is_queued, c
     decided = asyncio.get_running_loop().create_future()
     if not is_queued:
         decided.set_exception(ApiError(code))
-    waiting = audited_changes.audit(apis.request_class(apis.DELETE_TOPICS)(), ALICE, decided)
+    waiting = audited_changes.audit_request(
+        new_log(), apis.request_class(apis.DELETE_TOPICS)(), ALICE, decided, [BEFORE]
+    )
     if is_queued:
         decided.set_exception(ApiError(code))
     with pytest.raises(ApiError):
@@ -124,7 +152,9 @@ CASES = [
         {"resources": [{**BROKER, "configs": SETTINGS}]},
         {"responses": [BROKER]},
         f'replace-settings broker="<default>" set:{JAAS}="<hidden>" set:ssl.key.password="<hidden>" '
-        'set:plugin.key="<hidden>"',
+        'set:plugin.key="<hidden>" '
+        f'old:{JAAS}="<default>" old:ssl.key.password="<hidden>" old:plugin.key="<default>" '
+        'old:log.roll.ms=5 old:old.key="<hidden>"',
     ),
     (apis.ALTER_CONFIGS, {"resources": [BROKER], "validate_only": True}, {"responses": [BROKER]}, None),
     (apis.ALTER_CONFIGS, {"resources": [BROKER]}, {"responses": [{**BROKER, "error_code": 40}]}, None),
@@ -132,7 +162,7 @@ CASES = [
         apis.ALTER_PARTITION_REASSIGNMENTS,
         {"topics": [{"name": "t", "partitions": [{"partition_index": 1, "replicas": [2, 3]}]}]},
         {"responses": [{"name": "t", "partitions": [{"partition_index": 1}]}]},
-        "reassign topic=t partition=1 replicas=2,3",
+        "reassign topic=t partition=1 replicas=2,3 old_replicas=1,2",
     ),
     (
         apis.ALTER_PARTITION_REASSIGNMENTS,
@@ -150,13 +180,13 @@ CASES = [
         apis.ALTER_CLIENT_QUOTAS,
         {"entries": [{**USER, "ops": [{"key": "request_percentage", "remove": True}]}, USER]},
         {"entries": [{**USER, "error_code": 42}]},
-        'alter-quotas user="<default>" unset:request_percentage="" outcome=unknown',
+        'alter-quotas user="<default>" unset:request_percentage="" outcome=unknown old:request_percentage=50.0',
     ),
     (
         apis.UPDATE_FEATURES,
         {"feature_updates": [{"feature": "share.version", "max_version_level": 2}]},
         {},
-        "update-feature feature=share.version level=2",
+        "update-feature feature=share.version level=2 old_level=0",
     ),
     (
         apis.CREATE_DELEGATION_TOKEN,
