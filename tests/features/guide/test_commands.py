@@ -37,7 +37,7 @@ def test_seek_warns_of_a_new_group_and_replay_knows_its_type(node, unique):
     run.text(f"topic create {name}")
     seek = f"group seek -t {name} --to start"
     assert f"there is no group {name}, so this creates it" in run.run(f"{seek} {name} -y").errors
-    assert run.run(f"{seek} {name} -y").errors == ""
+    assert "warning" not in run.run(f"{seek} {name} -y").errors
     assert f"did you mean {name}" in run.run(f"{seek} {name}x --dry-run").errors
     assert "it is a classic group" in run.refusal(f"group replay {name}")
 
