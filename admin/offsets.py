@@ -20,10 +20,6 @@ from common.quantities import LONG_MAX, parse_duration, parse_timestamp
 from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 
-CANNOT_TRIM_COMPACTED = (
-    "only a topic with delete in its cleanup.policy can be trimmed, unless it is an unfinished copy, or is tiered "
-    "and its broker has no store; in a compacted one, tombstones delete keys"
-)
 HELP: Final = (
     "start, end, an offset, +N (after the start), -N (before the end), or @TIME: @2026-01-31, @2026-01-31T09:30, "
     "@2h (two hours ago), or @MILLISECONDS"

@@ -22,6 +22,11 @@ from protocol.acls import Operation
 from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 
+TRIM_REJECTED: Final = (
+    "The broker refused to trim the topic. It does so if the topic is compacted, protected or an unfinished copy, if "
+    "it is tiered and the broker has no object store, or if the broker is read-only."
+)
+"""Explains POLICY_VIOLATION where `plan_trim` did not see the reason. A DeleteRecords response has no message."""
 _AUTO_CREATE: Final = "auto.create.topics.enable"
 
 

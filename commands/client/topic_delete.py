@@ -6,8 +6,7 @@ import argparse
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from admin.effects.topics import Trim, plan_trim, predict_topic_deletion, predict_trim
-from admin.offsets import CANNOT_TRIM_COMPACTED
+from admin.effects.topics import TRIM_REJECTED, Trim, plan_trim, predict_topic_deletion, predict_trim
 from admin.protection import refuse_protected
 from client.client import Client
 from client.errors import ClientError, RefusedError
@@ -135,7 +134,7 @@ def _delete_and_show(
     starts, errors = delete_records(client, wanted) if wanted else ({}, {})
     by_policy = {key for key, error in errors.items() if error.code == ErrorCode.POLICY_VIOLATION}
     for name in sorted({each.topic for each in by_policy}):
-        attempts.fail(name, RefusedError(ErrorCode.POLICY_VIOLATION, CANNOT_TRIM_COMPACTED))
+        attempts.fail(name, RefusedError(ErrorCode.POLICY_VIOLATION, TRIM_REJECTED))
     for partition in sorted(errors.keys() - by_policy):
         attempts.fail(str(partition), errors[partition])
     rows = [
