@@ -54,12 +54,8 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
     if request.unknown_tagged_fields:
         context.connection.login.claimed_name = read_claimed_name(request)
     node = context.node
-    if (request.cluster_id is None) != (request.node_id == -1):
-        raise ApiError(ErrorCode.INVALID_REQUEST, "the cluster id and the node id must be given together")
-    if request.cluster_id is not None and isinstance(node, NodeServices):
-        meant, found = (request.cluster_id, request.node_id), (node.cluster_id, node.config.node_id)
-        if meant != found:
-            raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
+    if request.cluster_id is not None or request.node_id != -1:
+        _check_destination(request, context)
     levels, epoch = node.metadata.finalized_features()
     if isinstance(node, NodeServices):
         has_private_api = context.client_id in _PRIVATE_API and _PRIVATE_API[context.client_id](node)
@@ -101,6 +97,17 @@ def _encoded_response(
     connection.
     """
     return encode_response(_response(version, served, has_telemetry, levels, epoch), version)
+
+
+def _check_destination(request: ApiVersionsRequest, context: AnyContext) -> None:
+    if request.cluster_id is None or request.node_id == -1:
+        raise ApiError(ErrorCode.INVALID_REQUEST, "the cluster id and the node id must be given together")
+    node = context.node
+    if isinstance(node, NodeServices) and (request.cluster_id, request.node_id) != (
+        node.cluster_id,
+        node.config.node_id,
+    ):
+        raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
 
 
 def _note_software(request: ApiVersionsRequest, context: AnyContext) -> None:

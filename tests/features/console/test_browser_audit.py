@@ -23,6 +23,7 @@ def test_an_administrator_sees_the_changes_and_others_do_not(browser, served, tm
     run.text("topic create mails")
     monkeypatch.setenv("SUDO_USER", MARKUP)
     run.text("topic create orders -p 2 -c segment.ms=600000")
+    wait_until(lambda: "orders" in run.text("topic list"))
     monkeypatch.setenv("SUDO_USER", "ann")  # The console inherits it, but its users are other people.
     run.text("config set topic orders segment.ms=700000")
     run.text("group seek billing -t orders --to end -y")
