@@ -34,7 +34,7 @@ WITH_DATA: Final = {
     "/group/offsets?id=mailers&to=end": "New offset",
     "/group/dead-letters?id=workers": "has no dead letter topic",
     "/group/replay?id=workers": "no dead letters to replay",
-    "/group/delete?id=workers": "share.auto.offset.reset",
+    "/group/delete?id=mailers": "share.auto.offset.reset",
     "/group/delete-offsets?id=workers": "keeps the others",
     "/group?id=totals": "0_0, 0_1, 0_2",
     "/group?id=schema-registry": "to share work",
