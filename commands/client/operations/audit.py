@@ -13,11 +13,6 @@ from common.times import time_text
 from protocol.extensions.audit_call import COUNT_MAX, ReadAudit
 
 
-def _describe_author(row: Row) -> str:
-    claim = f" (claims to be {row['claimed_name']})" if row["claimed_name"] else ""
-    return cell_text(str(row["principal"]).removeprefix("User:") + claim)
-
-
 def _describe_details(row: Row) -> str:
     fields = row["fields"]
     assert isinstance(fields, dict)
@@ -26,7 +21,8 @@ def _describe_details(row: Row) -> str:
 
 _COLUMNS: Final = (
     Column("time"),
-    Column("principal", "user", of_row=_describe_author),
+    Column("principal", "user", text=lambda value: cell_text(str(value).removeprefix("User:"))),
+    Column("claimed_name", "claim"),
     Column("address", drop_order=1),
     Column("action"),
     Column("fields", "details", of_row=_describe_details, is_message=True),

@@ -1,6 +1,7 @@
 """`barnabas cluster audit` on real nodes."""
 
 import json
+import re
 import sys
 import urllib.request
 
@@ -59,7 +60,7 @@ def test_authors_permissions_and_restarts(tmp_path, monkeypatch):
         (row,) = run.rows("cluster audit --user ann\x1b[2J --since 1h")
         assert (row["action"], row["principal"], row["client_id"]) == ("delete-offsets", "User:ANONYMOUS", "barnabas")
         table = run.text("cluster audit --table -n 1")
-        assert "ANONYMOUS (claims to be ann" in table and "\x1b" not in table and "There are older changes" in table
+        assert re.search("ANONYMOUS +ann", table) and "\x1b" not in table and "There are older changes" in table
         assert "group=payroll topic=salaries partitions=0 claimed_name=" in node.log_text()
 
         for operation in ("describe", "describe-configs", "alter-configs", "cluster-action"):

@@ -91,6 +91,7 @@ VALUES = {
     "5": JSON,
 }
 OWN_VALUES = {
+    "audit": {"principal": "CN=barnabas-admin", "claimed_name": "ann", "address": "10.128.14.201", "fields": MESSAGE},
     "txn": {"id": "invoice-writer-6f1c2a9e-7b44-4c1d-9a55-0e8d3b7f21c4-1", "state": "CompleteCommit"},
     "profile": {"brokers": "kafka-1.example.com:9092,kafka-2.example.com:9092,kafka-3.example.com:9092"},
     "quota": {"value": "10485760", "ip": "-"},
