@@ -7,6 +7,7 @@ import pytest
 
 from client.addresses import Address
 from commands.setup.cluster_key import read_key
+from commands.setup.services import PROGRAM
 from commands.setup.users import BUILT_IN_USERS, can_log_in
 from tests.features.setup.folder_hosts import folder_hosts
 from tests.features.setup.manual_operator import DEADLINE_S, Operator
@@ -43,7 +44,9 @@ def test_someone_leaves(operator):
     operator.follow("run/operate", "Administering from a laptop", slice(1))
     as_alice = "--command-config alice/java.properties"
     operator.run(FIRST, f"barnabas quota set user alice request_percentage=90 {as_alice}")
-    operator.follow(PAGE, "When someone leaves")
+    operator.hosts[FIRST].start_program("reader", *PROGRAM, "consume", "shop.orders", *as_alice.split())
+    poll(lambda: operator.follow(PAGE, "When someone leaves", slice(1)), lambda output: '"alice"' in output)
+    assert "alter-quotas" in operator.follow(PAGE, "When someone leaves", slice(1, None))
     operator.await_output(FIRST, f"barnabas topic list {as_alice}", "invalid credentials")
     assert "alice" not in operator.run(FIRST, "barnabas user list; barnabas acl list; barnabas quota list")
     operator.run(FIRST, f"barnabas topic list {AS_SHOP}")

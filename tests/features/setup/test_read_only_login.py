@@ -23,7 +23,7 @@ STATE = (
     "group export shop.billing",
     "schema list",
     "acl list",
-    "user list",
+    "cluster audit --all",
 )
 
 
