@@ -164,9 +164,10 @@ class Destinations:
             )
         if record.timestamp is not None and self._expiry is not None:
             self._expiry.check(topic, record.timestamp)
-        may_be_too_large = self._limits.check(topic, record)
+        size = record.count_bytes()
+        may_be_too_large = self._limits.check(topic, size, len(record.headers))
         self._checks.check(topic, count, record)
-        self._writer.write(topic, record)
+        self._writer.write(topic, record, size)
         if may_be_too_large:
             self._writer.wait_for_outcomes()  # No later record may be written if this one is refused.
 

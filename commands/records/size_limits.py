@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from admin.records import ProducerRecord
 from client.advice import command
 from client.errors import ClientError
 from commands.records.topic_settings import MAX_MESSAGE_BYTES, TopicSettings
@@ -43,15 +42,14 @@ class SizeLimits:
         limit = self._read_limit(topic)
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)
 
-    def check(self, topic: str, record: ProducerRecord) -> bool:
-        """Checks a record's size against the topic's max.message.bytes. There are three outcomes:
+    def check(self, topic: str, size: int, header_count: int) -> bool:
+        """Checks a record's `count_bytes()` against the topic's max.message.bytes. There are three outcomes:
 
         - The record certainly fits: returns False.
         - Only the broker can tell, for example because the record will be compressed: returns True.
         - The record is certainly too large: raises ClientError.
         """
-        size = record.count_bytes()
-        most = size + _MAX_OVERHEAD_BYTES + _MAX_HEADER_OVERHEAD_BYTES * len(record.headers)
+        most = size + _MAX_OVERHEAD_BYTES + _MAX_HEADER_OVERHEAD_BYTES * header_count
         if topic not in self._fitting_bytes:
             self._fitting_bytes[topic] = self._read_limit(topic) or _DEFAULT_LIMIT_BYTES
         if most <= self._fitting_bytes[topic]:

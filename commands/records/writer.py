@@ -98,8 +98,11 @@ class Writer:
                 self._producer.flush(ROOM_POLL_S)  # Unlike `poll`, it does not wait for linger.ms.
                 self._drop_refused()
 
-    def write(self, topic: str, record: ProducerRecord) -> None:
-        """Queues a record, which librdkafka's threads then send. Call `poll` now and then, to get the results."""
+    def write(self, topic: str, record: ProducerRecord, size: int | None = None) -> None:
+        """Queues a record, which librdkafka's threads then send. Call `poll` now and then, to get the results.
+
+        `size` is the record's `count_bytes()`, if the caller has that already.
+        """
         self._topic = topic
         partition = ANY_PARTITION if record.partition is None else record.partition
         timestamp, headers = record.timestamp or NOW, record.headers or None
@@ -110,7 +113,7 @@ class Writer:
         except (BufferError, library().KafkaException):
             self._write_again(topic, arguments)
         self._pending += 1
-        self.window.add(RECORD_OVERHEAD_BYTES + record.count_bytes())
+        self.window.add(RECORD_OVERHEAD_BYTES + (size or record.count_bytes()))
 
     def _write_again(self, topic: str, arguments: tuple[Any, ...]) -> None:
         """Handles a record that librdkafka did not queue at once. Raises RecordRejectedError if that is final."""
