@@ -23,7 +23,7 @@ def protect(client: Client, names: Sequence[str], options: argparse.Namespace) -
     done = _report_errors(names, protection.protect_topics(client, inherited), attempts)
     protection.await_protection(client, done, brokers, is_protected=True)
     rows = [{"topic": name, "result": "protected", "stored": inherited[name]} for name in done]
-    show(rows, (*_COLUMNS, Column("stored", "settings stored")), output_format(options))
+    show(rows, (*_COLUMNS, Column("stored", "settings stored", is_message=True)), output_format(options))
     return attempts.code
 
 

@@ -45,7 +45,7 @@ VALUES = {
     **dict.fromkeys(("bytes", "usable_bytes", "total_bytes", "remote_bytes", "size_bytes", "read_bytes"), SIZE),
     **dict.fromkeys(("compared_bytes", "not_compared_bytes"), SIZE),
     **dict.fromkeys(("replicas", "new_replicas", "isr", "adding", "removing"), "1, 2, 3"),
-    **dict.fromkeys(("complete", "clean_stop", "is_fenced", "in_use", "moves_leader"), "yes"),
+    **dict.fromkeys(("complete", "clean_stop", "is_fenced", "in_use", "moves_leader", "protected"), "yes"),
     **dict.fromkeys(("time", "failed", "last_record"), TIME),
     **dict.fromkeys(("problem", "risk", "what"), MESSAGE),
     **dict.fromkeys(("value", "headers", "old", "new"), JSON),
@@ -92,6 +92,17 @@ VALUES = {
 }
 OWN_VALUES = {
     "audit": {"principal": "CN=barnabas-admin", "claimed_name": "ann", "address": "10.128.14.201", "fields": MESSAGE},
+    "connections": {
+        **dict.fromkeys(("since_ms", "last_request_ms"), "12m 30s"),
+        **dict.fromkeys(("connections", "port"), "51234"),
+        "client_id": "consumer-shop.billing-invoice-writer-1",
+        "library": "confluent-kafka-python 2.12.0-rdkafka-2.12.0",
+        "address": "10.128.14.201",
+        "listener": "CLIENTS",
+        "login": "SCRAM-SHA-512",
+    },
+    "topic_protect": {"stored": "cleanup.policy=delete, retention.bytes=-1, retention.ms=604800000"},
+    "user": {"connections": "12 from 10.128.14.201, 10.128.14.202 and 3 more"},
     "txn": {"id": "invoice-writer-6f1c2a9e-7b44-4c1d-9a55-0e8d3b7f21c4-1", "state": "CompleteCommit"},
     "profile": {"brokers": "kafka-1.example.com:9092,kafka-2.example.com:9092,kafka-3.example.com:9092"},
     "quota": {"value": "10485760", "ip": "-"},
@@ -120,6 +131,10 @@ COMPUTED = {
     ("group", "partitions"): [f"_TABLES[{each!r}][2]" for each in group._TABLES],
     ("plan_output", "columns"): ["(*MOVE_COLUMNS, Column('directories', 'into', is_message=True))"],
     ("schema", "(*_COLUMNS, Column('deleted')) if options.deleted else _COLUMNS"): ["(*_COLUMNS, Column('deleted'))"],
+    ("topic", "(*_LIST_COLUMNS, Column('protected')) if protected else _LIST_COLUMNS"): [
+        "(*_LIST_COLUMNS, Column('protected'))"
+    ],
+    ("user", "columns"): ["(Column('user'), Column('mechanisms'), Column('connections', min_width=16))"],
     ("topic", "partitions"): ["_PARTITIONS", "_TIERED_PARTITIONS"],
     ("unregister", "(Column(role), Column('result'))"): ["(Column('controller'), Column('result'))"],
     ("output", "columns"): [],
