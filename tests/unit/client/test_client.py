@@ -140,7 +140,7 @@ class Misled:
     def ask(self, time: Time, warnings: list[str]) -> None:
         address = Address("127.0.0.1", self.broker.port)
 
-        def connect(target, client_id, clock, _until, *security, login_until):
+        def connect(target, client_id, clock, _until, *security, **_):
             """Only the wait for a broken address may expire."""
             limit_s = DEADLINE_S if target == address else 0.05
             return Connection(target, client_id, clock, clock() + limit_s, *security)

@@ -168,7 +168,7 @@ def test_a_profile_takes_units_and_refuses_an_invalid_time():
     assert main(["profile", "create", "app", "-b", "h", "--set", "default.api.timeout.ms=5s"]) == 0
     assert main(["profile", "set", "default.api.timeout.ms=soon"]) == 1
     assert resolve_target().properties()["default.api.timeout.ms"] == "5000"
-    assert main(["profile", "set", "linger.ms=5sec"]) == 1
+    assert main(["profile", "set", "linger.ms=5months"]) == 1
     assert main(["profile", "set", "max.request.size=5MB"]) == 0
     assert resolve_target().properties()["max.request.size"] == "5000000"
 

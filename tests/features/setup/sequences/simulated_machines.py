@@ -129,6 +129,7 @@ class SimulatedMachines:
             "list_users": lambda _: ([], []),
             "can_log_in": lambda *_: True,
             "read_key_serial": lambda _: cluster.key_serial,
+            "describe_lockouts": lambda *_: [],
             "set_built_in_users": lambda _, key: setattr(cluster, "key_serial", key.serial),
             "read_image": lambda _, point: point,
             "find_key_serial": lambda point: point.metadata_offset,
