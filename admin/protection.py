@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from admin.settings import SOURCES
@@ -34,15 +34,16 @@ def list_protected(client: Client, *, skips_denied: bool = True) -> frozenset[st
 
 
 def refuse_protected(client: Client, names: Collection[str], action: str) -> None:
-    """Raises RefusedError if one of the topics is protected, so that nobody is asked about a change that must fail.
-
-    `action` is a word such as `deleted`.
-    """
+    """Raises RefusedError if one of the topics is protected, so that nobody is asked about a change that must fail."""
     if protected := sorted(list_protected(client).intersection(names)):
-        first, *others = protected
-        consequence = f"it cannot be {action}" + (f", and neither can {some_of(others)}" if others else "")
-        message = describe_refusal(first, consequence, command("topic", "unprotect", names=protected))
-        raise RefusedError(ErrorCode.POLICY_VIOLATION, message)
+        raise RefusedError(ErrorCode.POLICY_VIOLATION, describe_protection(protected, action))
+
+
+def describe_protection(protected: Sequence[str], action: str) -> str:
+    """Says why a change of these topics is refused, and what to do. `action` is a word such as `deleted`."""
+    first, *others = protected
+    consequence = f"it cannot be {action}" + (f", and neither can {some_of(others)}" if others else "")
+    return describe_refusal(first, consequence, command("topic", "unprotect", names=protected))
 
 
 def require_all_brokers(client: Client) -> list[int]:

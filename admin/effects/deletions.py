@@ -68,7 +68,10 @@ class Unread(NamedTuple):
 
     def describe(self) -> str:
         if self.type == SHARE:  # It may have finished some of the records after its start offset.
-            return f"The queue {self.group} has not finished up to {self.records:,} of them."
+            return f"The queue {self.group} has not finished up to {self.records_max:,} of them."
+        if self.records < self.records_max:
+            estimate = f"has not read about {self.records:,} of them" if self.records else "may have read them all"
+            return f"{self.group} {estimate}, but loses up to {self.records_max:,} if the newer records are larger."
         return f"{self.group} has not read {self.records:,} of them."
 
 
@@ -88,9 +91,8 @@ class TopicDeletion(NamedTuple):
     def describe(self) -> Iterator[str]:
         if self.losses:
             yield self._describe_losses()
-        behind = [each for each in self.unread if each.records]
-        yield from (each.describe() for each in behind[:NAMED_MAX])
-        if others := behind[NAMED_MAX:]:
+        yield from (each.describe() for each in self.unread[:NAMED_MAX])
+        if others := self.unread[NAMED_MAX:]:
             yield f"Some are also unread by {some_of(each.group for each in others)}."
         for reason in dict.fromkeys(self.unknown.values()):
             partitions = some_of(key for key, each in sorted(self.unknown.items()) if each == reason)
@@ -161,7 +163,7 @@ class Deletions(NamedTuple):
 def _summarize(topics: Sequence[TopicDeletion]) -> Iterator[str]:
     amount = pluralize(sum(each.records for each in topics), "record")
     yield f"It also deletes about {amount} of {pluralize(len(topics), 'more topic')}."
-    if groups := sorted({each.group for topic in topics for each in topic.unread if each.records}):
+    if groups := sorted({each.group for topic in topics for each in topic.unread}):
         yield f"Some of those are unread by {some_of(groups)}."
     if unknown := [each.topic for each in topics if each.unknown]:
         yield f"It is unknown how many records of {some_of(unknown)} this deletes."
@@ -185,7 +187,9 @@ def count_deletions(
     def count_topic(topic: str) -> TopicDeletion:
         own = losses_of.get(topic, [])
         unread = [Unread(each.id, each.type, *_count(own, each.offsets)) for each in readers_of.get(topic, ())]
-        behind = sorted((each for each in unread if each.records_max), key=lambda each: -each.records)
+        behind = sorted(
+            (each for each in unread if each.records_max), key=lambda each: (-each.records, -each.records_max)
+        )
         return TopicDeletion(topic, own, unknown_of.get(topic, {}), behind, topic in compacted)
 
     topics = map(count_topic, sorted(losses_of.keys() | unknown_of.keys()))

@@ -9,12 +9,14 @@ from typing import Final, NamedTuple
 from admin.effects.deletions import Cause, Deletions, Loss, Rule, count_deletions
 from admin.effects.logs import LogReader
 from admin.effects.readers import TIMEOUT_S, Readers, find_readers
+from admin.protection import describe_protection, list_protected
 from client.advice import command
 from client.client import Client
 from client.cluster import has_cluster_permission
 from client.configs import TOPIC, Resource, describe_broker_configs, describe_configs
 from client.errors import ClientError
 from client.offsets import Offsets, leaders, list_offsets
+from client.topics import all_topics
 from common.listing import some_of
 from config.migration import SOURCE_KEY
 from config.retention import COMPACT, POLICY, parse_policies
@@ -51,6 +53,20 @@ def _creates_topics(client: Client) -> bool:
     return False
 
 
+def list_confirmed_facts(client: Client, deletions: Deletions) -> set[str]:
+    """Returns what a confirmation of these deletions covers: each topic by its id, and the rules by which it loses
+    records. So it never extends to a new topic of the same name, to another rule, or to a topic shown as empty.
+
+    The numbers are no part of this, because those of a busy topic change all the time.
+    """
+    ids = {each.name: each.id for each in all_topics(client)}
+    losses = (loss for each in deletions.topics for loss in each.losses if loss.end > loss.start)
+    return {
+        *(repr((each.topic, ids.get(each.topic))) for each in deletions.topics),
+        *(repr((loss.partition.topic, loss.rule)) for loss in losses),
+    }
+
+
 class Trim(NamedTuple):
     """The partitions that are to be trimmed, as they are now."""
 
@@ -77,6 +93,8 @@ def plan_trim(client: Client, partitions: Collection[TopicPartition]) -> Trim:
     """Reads the partitions' offsets. Raises ClientError if one has no leader, since it could not be trimmed."""
     settings = _read_settings(client, {each.topic for each in partitions})
     refused = {topic: reason for topic, values in settings.items() if (reason := _find_obstacle(topic, values))}
+    protected = list_protected(client) & {each.topic for each in partitions}
+    refused |= {topic: describe_protection([topic], "trimmed or emptied") for topic in protected}
     starts, ends = (
         {key: each.offset for key, each in list_offsets(client, dict.fromkeys(partitions, place)).items()}
         for place in (EARLIEST, LATEST)

@@ -6,8 +6,9 @@ import argparse
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from client.client import Client
 from commands.arguments import output_format
-from commands.terminal.questions import confirm
+from commands.terminal.questions import NotConfirmedError, confirm
 from commands.terminal.rows import OutputMode, note, show
 
 if TYPE_CHECKING:
@@ -18,18 +19,38 @@ def add_dry_run(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only show which records this would delete")
 
 
-def review_deletions(options: argparse.Namespace, predict: Callable[[], Deletions], question: str) -> bool:
+def review_deletions(
+    client: Client, options: argparse.Namespace, predict: Callable[[], Deletions], question: str
+) -> bool:
     """Returns whether to make the change, which is False in a dry run. Raises NotConfirmedError.
 
     With --yes nothing is predicted, so that a script or a remedy does not wait for brokers that are down.
     """
     if options.yes and not options.dry_run:
         return True
-    deletions, form = predict(), output_format(options)
-    if options.dry_run and form is not OutputMode.TABLE:
-        show([deletions.to_json()], (), form)
-    if options.dry_run or deletions.needs_confirmation:
-        for sentence in deletions.describe():
-            note(sentence, form)
-        confirm(question, is_agreed=options.dry_run)
+    deletions = predict()
+    if options.dry_run:
+        show_dry_run(deletions, options)
+    elif deletions.needs_confirmation:
+        from admin.effects.topics import list_confirmed_facts
+
+        confirmed = list_confirmed_facts(client, deletions)
+        _show_sentences(deletions, output_format(options))
+        confirm(question, is_agreed=False)
+        if not list_confirmed_facts(client, predict()) <= confirmed:
+            raise NotConfirmedError(
+                "While the question was waiting, a topic was created again, or has got records that would be deleted "
+                "too. Nothing was done: run the command again."
+            )
     return not options.dry_run
+
+
+def show_dry_run(deletions: Deletions, options: argparse.Namespace) -> None:
+    if (form := output_format(options)) is not OutputMode.TABLE:
+        show([deletions.to_json()], (), form)
+    _show_sentences(deletions, form)
+
+
+def _show_sentences(deletions: Deletions, form: OutputMode) -> None:
+    for sentence in deletions.describe():
+        note(sentence, form)

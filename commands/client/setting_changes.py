@@ -54,7 +54,7 @@ def change_settings(
         warn(*_describe_internal_topics(names, settings))
     question = f"Change the settings of {'the cluster' if kind == 'cluster' else describe_names(names, kind)}?"
     changes = dict.fromkeys(resources, values)
-    if review_deletions(options, lambda: predict_settings(client, changes), question):
+    if review_deletions(client, options, lambda: predict_settings(client, changes), question):
         resources = alter(resources, validate_only=False)
     warn(*(problem for each in resources for problem in problems[each.name]))
     return list(resources)

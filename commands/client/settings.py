@@ -6,8 +6,8 @@ import argparse
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
-from admin.settings import HIDDEN, SOURCES, without_unit
-from commands.terminal.rows import Column, Row
+from admin.settings import HIDDEN, SOURCES, describe_missing_unit, without_unit
+from commands.terminal.rows import Column, Row, warn
 
 if TYPE_CHECKING:
     from client.configs import Entry
@@ -20,6 +20,8 @@ def key_value(text: str) -> tuple[str, str]:
     key, equals, value = text.partition("=")
     if not equals or not key.strip():
         raise argparse.ArgumentTypeError(f"{text!r} must be KEY=VALUE")
+    if problem := describe_missing_unit(key.strip(), value.strip()):
+        warn(problem)
     return key.strip(), without_unit(key.strip(), value.strip())
 
 

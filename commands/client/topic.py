@@ -23,7 +23,7 @@ from client.topics import (
 )
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
-from commands.client.deletions import add_dry_run
+from commands.client.deletions import add_dry_run, show_dry_run
 from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.rows import Column, Row, show, show_details, warn
 from common.exits import OK
@@ -282,6 +282,7 @@ def _run_create(options: argparse.Namespace) -> int:
 
 
 def _run_alter(options: argparse.Namespace) -> int:
+    from admin.effects.deletions import Deletions
     from admin.topic_changes import check_added_partitions
     from client.configs import TOPIC, Resource
     from commands.client.setting_changes import change_settings
@@ -298,6 +299,8 @@ def _run_alter(options: argparse.Namespace) -> int:
         if values := {**settings, **dict.fromkeys(options.unset)}:
             resources = [Resource(TOPIC, name) for name in names]
             names = [each.name for each in change_settings(client, options, attempts, "topic", resources, values)]
+        elif options.dry_run:
+            show_dry_run(Deletions(), options)
 
         def grow(name: str) -> list[str]:
             warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))

@@ -40,7 +40,7 @@ def delete(client: Client, names: Sequence[str], options: argparse.Namespace) ->
     refuse_protected(client, names, "deleted")
     _warn_of_internal(names)
     question = f"Delete {describe_names(names, 'topic')}?"
-    if review_deletions(options, lambda: predict_topic_deletion(client, names), question):
+    if review_deletions(client, options, lambda: predict_topic_deletion(client, names), question):
         errors = delete_many_topics(client, names)
         for name in filter(errors.__contains__, names):
             attempts.fail(name, errors[name])
@@ -74,7 +74,6 @@ def parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
 
 def trim(client: Client, names: Sequence[str], before: int | _Timestamp | None, options: argparse.Namespace) -> int:
     attempts = Attempts()
-    refuse_protected(client, names, "trimmed")
     partitions = _list_partitions(client, names, options.partition)
     plan = plan_trim(client, partitions)
     targets = _find_targets(client, before, plan.ends)
@@ -86,7 +85,7 @@ def trim(client: Client, names: Sequence[str], before: int | _Timestamp | None, 
     trimmed = sorted({each.topic for each in wanted})
     _warn_of_internal(trimmed)
     question = f"Trim {describe_names(trimmed, 'topic')}?"
-    if not review_deletions(options, lambda: predict_trim(client, plan, targets), question):
+    if not review_deletions(client, options, lambda: predict_trim(client, plan, targets), question):
         return attempts.code
     _delete_and_show(
         client, plan, wanted, [each for each in partitions if each.topic not in refusals], attempts, options
@@ -98,7 +97,6 @@ def trim_read(client: Client, names: Sequence[str], options: argparse.Namespace)
     from admin.effects.read_records import find_read_records, predict_read_trim
 
     attempts, form = Attempts(), output_format(options)
-    refuse_protected(client, names, "trimmed")
     found = find_read_records(client, _list_partitions(client, names, options.partition))
     for name, reason in found.trim.refused.items():
         attempts.fail(name, ClientError(reason))
@@ -108,7 +106,7 @@ def trim_read(client: Client, names: Sequence[str], options: argparse.Namespace)
     trimmed = sorted({each.topic for each in wanted})
     _warn_of_internal(trimmed)
     question = f"Trim {describe_names(trimmed, 'topic')}?"
-    if not partitions or not review_deletions(options, lambda: predict_read_trim(client, found), question):
+    if not partitions or not review_deletions(client, options, lambda: predict_read_trim(client, found), question):
         return attempts.code
     if wanted and not options.yes:  # A group may have moved back, or appeared, while the question was waiting.
         found = find_read_records(client, partitions)

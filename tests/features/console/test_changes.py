@@ -233,7 +233,7 @@ def test_a_setting_that_deletes_records_is_applied_only_as_it_was_confirmed(serv
         write_record(client, TopicPartition("aged", 0), Record(0, 1, None, b"old", []))
     form = open_form(served.app, address)
     assert "such as 90s" in form.page.text
-    for value, why in (("30", "would mean 30 milliseconds"), ("-5", "retention.ms"), ("6M", "a duration such as")):
+    for value, why in (("30", "means 30 milliseconds"), ("-5", "retention.ms"), ("6M", "a duration such as")):
         refused = form.submit(value=value)
         assert refused.page.status == 400 and why in refused.page.text and not refused.has_preview
     asked = form.submit(value="60d")

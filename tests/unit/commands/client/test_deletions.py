@@ -17,7 +17,7 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from tests.faults.simulation.power_cluster import PowerCluster
 from tests.faults.simulation.transactional_producer import OLDER
-from tests.support.virtual_commands import run_command
+from tests.support.virtual_commands import run_command, suspend_for
 from tests.unit.broker.mini_node import produce_request
 from tests.unit.broker.tiering.tiered_cluster import PER_SEGMENT, TieredCluster
 from tests.unit.commands.client.test_administration import AUTHORIZER
@@ -364,5 +364,65 @@ def test_the_predicted_numbers_bound_what_the_node_deletes(seed):
             (compacted, "config set topic {topic} cleanup.policy=delete retention.ms={days}d"),
         )
         assert sum([await try_change(f"t{number}", *each) for number, each in enumerate(cases)]) >= 2
+
+    cluster.run(test)
+
+
+def test_an_estimate_by_size_names_a_group_that_may_lose_records():
+    cluster = PowerCluster(1, QUICK)
+
+    async def test():
+        await add_orders(cluster)
+        await write(cluster, "orders", [0] * 2, value=bytes(20_000))
+        assert (await predict(cluster, "config set topic orders retention.bytes=25KB"))["sentences"][1:] == [
+            "billing may have read them all, but loses up to 17 if the newer records are larger.",
+            "audit may have read them all, but loses up to 2 if the newer records are larger.",
+        ]
+
+    cluster.run(test)
+
+
+def test_a_forgotten_unit_gets_a_warning_and_a_pattern_skips_protected_topics():
+    cluster = PowerCluster(1, QUICK)
+
+    async def test():
+        await add_orders(cluster)
+        await succeed(cluster, "topic create other")
+        assert "means 30 milliseconds" in (await succeed(cluster, "config set topic other retention.ms=30")).stderr
+        assert not (await succeed(cluster, "config set topic other retention.ms=30ms")).stderr
+        await succeed(cluster, "config unset topic other retention.ms", "topic protect other")
+        await write(cluster, "other", [0])
+        assert (await predict(cluster, "topic alter other -p 2"))["sentences"] == [NOTHING]
+        for option, deleted in ("--before 5", 5), ("--read", 20):
+            done = await run(cluster, f"topic trim o* {option} -y")
+            assert (done.code, [(each["topic"], each["deleted"]) for each in done.rows]) == (1, [("orders", deleted)])
+            assert "topic unprotect other" in done.stderr
+
+    cluster.run(test)
+
+
+def test_an_answer_covers_only_the_topics_that_were_shown():
+    cluster = PowerCluster(1, QUICK)
+
+    async def add_record():
+        await write(cluster, "a", [0])
+
+    async def recreate():
+        await succeed(cluster, "topic delete a -y", "topic create a")
+        await add_record()
+
+    async def test():
+        await succeed(cluster, "topic create a")
+        for line, meanwhile in (
+            ("topic delete a", add_record),
+            ("topic delete a", recreate),
+            ("topic trim a --before end", recreate),
+        ):
+            with patch("commands.client.deletions.confirm", lambda *_, run=meanwhile, **__: suspend_for(run)):
+                done = await run(cluster, line)
+            assert done.code == 1 and "run the command again" in done.stderr, line
+            assert (await predict(cluster, "topic delete a"))["records"] == 1
+        with patch("commands.client.deletions.confirm", lambda *_, **__: suspend_for(add_record)):
+            await succeed(cluster, "topic delete a")
 
     cluster.run(test)
