@@ -38,6 +38,8 @@ class Rule(NamedTuple):
     cause: Cause
     limit: int = 0
     """The bytes that a partition keeps, or the age in milliseconds below which it keeps every record."""
+    kept_min: int = 0
+    """How many records a limit in bytes keeps, even if each has the largest size that the topic accepts."""
 
     def describe(self) -> str:
         unit = next(unit for unit, ms in _TIME_UNITS.items() if self.limit % ms == 0 and ms <= max(self.limit, 1))
@@ -67,12 +69,14 @@ class Unread(NamedTuple):
     records_max: int
 
     def describe(self) -> str:
-        if self.type == SHARE:  # It may have finished some of the records after its start offset.
-            return f"The queue {self.group} has not finished up to {self.records_max:,} of them."
-        if self.records < self.records_max:
-            estimate = f"has not read about {self.records:,} of them" if self.records else "may have read them all"
-            return f"{self.group} {estimate}, but loses up to {self.records_max:,} if the newer records are larger."
-        return f"{self.group} has not read {self.records:,} of them."
+        # A queue may have finished some of the records after its start offset.
+        subject, verb = (f"The queue {self.group}", "finished up to") if self.type == SHARE else (self.group, "read")
+        if not self.records:
+            return (
+                f"{subject} loses up to {pluralize(self.records_max, 'unread record')} if the newer records are larger."
+            )
+        bound = f", or up to {self.records_max:,} if the newer records are larger"
+        return f"{subject} has not {verb} {self.records:,} of them{bound if self.records < self.records_max else ''}."
 
 
 class TopicDeletion(NamedTuple):

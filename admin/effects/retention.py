@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterator, Mapping
+from typing import Final
 
 from admin.effects.deletions import Cause, Loss, Rule
 from client.offsets import UNKNOWN
@@ -28,6 +29,8 @@ from config.retention import (
 from protocol.constants import EARLIEST_LOCAL
 from protocol.ids import TopicPartition
 
+BATCH_BYTES: Final = "max.message.bytes"
+
 LookUp = Callable[[Mapping[TopicPartition, int]], Mapping[TopicPartition, int]]
 """Finds the offset for each partition's timestamp, as ListOffsets does. It may leave partitions out."""
 
@@ -37,7 +40,12 @@ def list_retention_rules(values: Values) -> list[Rule]:
     if DELETE not in parse_policies(values.get(POLICY)):
         return []
     limits = {Cause.AGE: values.get(RETENTION_MS, -1), Cause.SIZE: values.get(RETENTION_BYTES, -1)}
-    return [Rule(cause, int(limit)) for cause, each in limits.items() if (limit := parse_limit(each)) < math.inf]
+    largest = max(parse_limit(values.get(BATCH_BYTES) or -1), 1)
+    return [
+        Rule(cause, int(limit), int(limit // largest) if cause is Cause.SIZE else 0)
+        for cause, each in limits.items()
+        if (limit := parse_limit(each)) < math.inf
+    ]
 
 
 def list_new_rules(before: Values, after: Values) -> Iterator[Rule]:
@@ -68,11 +76,12 @@ def estimate_losses(
     losses = []
     for cause in Cause:
         # Where brokers have different defaults, the one that keeps least decides, as soon as it leads.
-        limits = {
+        chosen = {
             key: min(found)
             for key, log in sorted(logs.items())
-            if log and (found := [each.limit for each in rules[key] if each.cause is cause])
+            if log and (found := [each for each in rules[key] if each.cause is cause])
         }
+        limits = {key: rule.limit for key, rule in chosen.items()}
         if cause is Cause.SIZE:
             ends = {key: _estimate_end(logs[key], sizes.get(key, 0), limit) for key, limit in limits.items()}
         elif cause is Cause.REMOTE:
@@ -82,8 +91,8 @@ def estimate_losses(
         for key, found_end in ends.items():
             log = logs[key]
             if (end := log.stop if found_end == UNKNOWN else min(found_end, log.stop)) > log.start:
-                end_max = log.stop if cause is Cause.SIZE else end
-                losses.append(Loss(key, Rule(cause, limits[key]), log.start, end, end_max))
+                end_max = max(end, log.stop - chosen[key].kept_min) if cause is Cause.SIZE else end
+                losses.append(Loss(key, chosen[key], log.start, end, end_max))
     return losses
 
 

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 from admin.effects.deletions import Cause, Deletions, Rule, count_deletions
 from admin.effects.logs import LogReader
 from admin.effects.readers import TIMEOUT_S, find_readers
-from admin.effects.retention import estimate_losses, list_new_rules
+from admin.effects.retention import BATCH_BYTES, estimate_losses, list_new_rules
 from client.client import Client
 from client.configs import BROKER, TOPIC, Entry, Resource, describe_broker_configs, describe_configs
 from client.errors import ClientError, RefusedError
@@ -151,7 +151,7 @@ class _Broker:
         found = describe_configs(
             self._client,
             [Resource(TOPIC, each.name) for each in topics],
-            keys=[*DELETING_KEYS, SOURCE_KEY, _SEGMENT_BYTES],
+            keys=[*DELETING_KEYS, SOURCE_KEY, _SEGMENT_BYTES, BATCH_BYTES],
             synonyms=True,
             to=self._id,
             skips_deleted=True,

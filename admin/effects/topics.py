@@ -53,17 +53,17 @@ def _creates_topics(client: Client) -> bool:
     return False
 
 
-def list_confirmed_facts(client: Client, deletions: Deletions) -> set[str]:
-    """Returns what a confirmation of these deletions covers: each topic by its id, and the rules by which it loses
-    records. So it never extends to a new topic of the same name, to another rule, or to a topic shown as empty.
+def list_confirmed_facts(client: Client, deletions: Deletions) -> set[tuple[str, str]]:
+    """Returns what a confirmation of these deletions covers: each topic's name with its id, and with the rules by which
+    it loses records. So it never extends to a new topic of that name, to another rule, or to a topic shown as empty.
 
     The numbers are no part of this, because those of a busy topic change all the time.
     """
     ids = {each.name: each.id for each in all_topics(client)}
-    losses = (loss for each in deletions.topics for loss in each.losses if loss.end > loss.start)
+    existing = [each for each in deletions.topics if each.topic in ids]
     return {
-        *(repr((each.topic, ids.get(each.topic))) for each in deletions.topics),
-        *(repr((loss.partition.topic, loss.rule)) for loss in losses),
+        *((each.topic, repr(ids[each.topic])) for each in existing),
+        *((each.topic, repr(loss.rule)) for each in existing for loss in each.losses if loss.end > loss.start),
     }
 
 

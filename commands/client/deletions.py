@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from client.client import Client
 from commands.arguments import output_format
-from commands.terminal.questions import NotConfirmedError, confirm
+from commands.terminal.questions import NotConfirmedError, confirm, describe_names
 from commands.terminal.rows import OutputMode, note, show
 
 if TYPE_CHECKING:
@@ -37,10 +37,10 @@ def review_deletions(
         confirmed = list_confirmed_facts(client, deletions)
         _show_sentences(deletions, output_format(options))
         confirm(question, is_agreed=False)
-        if not list_confirmed_facts(client, predict()) <= confirmed:
+        if changed := sorted({topic for topic, _ in list_confirmed_facts(client, predict()) - confirmed}):
             raise NotConfirmedError(
-                "While the question was waiting, a topic was created again, or has got records that would be deleted "
-                "too. Nothing was done: run the command again."
+                f"The effect on {describe_names(changed, 'topic')} has changed while the question was waiting. "
+                "Nothing was done: run the command again."
             )
     return not options.dry_run
 

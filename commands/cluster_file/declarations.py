@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from admin import acl_syntax
 from admin.quotas import QuotaSyntaxError, parse_entity, quota
-from admin.settings import key_table, setting_hint, without_listener, without_unit
+from admin.settings import describe_missing_unit, key_table, setting_hint, without_listener, without_unit
 from client.acls import Entry, Pattern
 from client.errors import ClientError
 from client.name_matching import did_you_mean
@@ -151,10 +151,10 @@ def read_declarations(file: str) -> Declarations:
     document, folder, found = read_document(file), Path(file).parent, Declarations()
     # As in Compose, keys that begin with x- are a place for anchors.
     used = {key: value for key, value in document.entries("the file").items() if not key.startswith("x-")}
-    empty = Value("", document.place, is_plain=True)
-    sections = dict.fromkeys(SECTIONS, empty) | document._replace(content=used).entries("the file", SECTIONS)
+    document, empty = document._replace(content=used), Value("", document.place, is_plain=True)
+    sections = dict.fromkeys(SECTIONS, empty) | document.entries("the file", SECTIONS)
     found.cluster = _settings("cluster", sections["cluster"])
-    found.warnings = list(dict.fromkeys(find_variables(document._replace(content=used))))
+    found.warnings = list(dict.fromkeys((*find_variables(document), *_find_missing_units(document))))
     similar: dict[str, str] = {}
     for name, value in sections["topics"].entries("topics").items():
         if problem := topic_name_problem(name) or (name in INTERNAL_TOPICS and f"{name} is an internal topic"):
@@ -193,6 +193,13 @@ def _count(keys: Mapping[str, Value], key: str, limit: int) -> int | None:
     if not re.fullmatch(r"[0-9]{1,10}", text) or not 1 <= int(text) <= limit:
         raise keys[key].error(f"{key} must be a whole number from 1 to {limit}")
     return int(text)
+
+
+def _find_missing_units(value: Value) -> Iterator[str]:
+    for key, each in value.content.items() if isinstance(value.content, dict) else ():
+        if isinstance(each.content, str) and (problem := describe_missing_unit(key, each.content)):
+            yield f"{each.place}: {problem}"
+        yield from _find_missing_units(each)
 
 
 def _settings(kind: str, value: Value) -> Settings:

@@ -47,6 +47,11 @@ def test_values_stay_as_typed_however_the_file_is_saved(data, read):
     assert topics["1.10"].config == {"cleanup.policy": "compact,delete", "retention.ms": "010"}
 
 
+def test_a_limit_without_a_unit_gets_a_warning(read):
+    [warning] = read(b"topics:\n a: {config: {retention.ms: 30ms}}\n b: {config: {retention.ms: 30}}").warnings
+    assert "f.yaml:3: retention.ms=30 means 30 milliseconds" in warning
+
+
 ALIASES = "x-0: &a0 [a, a]\n" + "".join(f"x-{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n" for n in range(40))
 
 

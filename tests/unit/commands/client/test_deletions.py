@@ -373,10 +373,17 @@ def test_an_estimate_by_size_names_a_group_that_may_lose_records():
 
     async def test():
         await add_orders(cluster)
-        await write(cluster, "orders", [0] * 2, value=bytes(20_000))
-        assert (await predict(cluster, "config set topic orders retention.bytes=25KB"))["sentences"][1:] == [
-            "billing may have read them all, but loses up to 17 if the newer records are larger.",
-            "audit may have read them all, but loses up to 2 if the newer records are larger.",
+        for _ in range(2):
+            await write(cluster, "orders", [0], value=bytes(20_000))
+        line = "config set topic orders retention.bytes=25KB"
+        assert (await predict(cluster, line))["sentences"][1:] == [
+            "billing loses up to 17 unread records if the newer records are larger.",
+            "audit loses up to 2 unread records if the newer records are larger.",
+        ]
+        await succeed(cluster, "config set topic orders max.message.bytes=21KB")
+        assert (await predict(cluster, line))["sentences"][1:] == [
+            "billing loses up to 16 unread records if the newer records are larger.",
+            "audit loses up to 1 unread record if the newer records are larger.",
         ]
 
     cluster.run(test)
@@ -420,7 +427,7 @@ def test_an_answer_covers_only_the_topics_that_were_shown():
         ):
             with patch("commands.client.deletions.confirm", lambda *_, run=meanwhile, **__: suspend_for(run)):
                 done = await run(cluster, line)
-            assert done.code == 1 and "run the command again" in done.stderr, line
+            assert done.code == 1 and "effect on topic a has changed" in done.stderr, line
             assert (await predict(cluster, "topic delete a"))["records"] == 1
         with patch("commands.client.deletions.confirm", lambda *_, **__: suspend_for(add_record)):
             await succeed(cluster, "topic delete a")
