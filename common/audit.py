@@ -16,6 +16,7 @@ import msgspec
 logger = logging.getLogger("audit")
 
 VALUE_CHARACTERS_MAX: Final = 2000
+CLAIM_BYTES_MAX: Final = 64
 _PLAIN: Final = re.compile(r"[\w.,:/@*+-]+", re.ASCII)
 
 Fields: TypeAlias = Sequence[tuple[str, object]]
@@ -31,6 +32,11 @@ def to_text(value: object) -> str:
     if len(text) > VALUE_CHARACTERS_MAX:
         return f"{text[:VALUE_CHARACTERS_MAX]}... ({len(text)} characters)"
     return text
+
+
+def decode_claimed_name(data: bytes) -> str:
+    """Returns the name that a client has sent for the person who runs it under `sudo`, as a text of limited length."""
+    return data[:CLAIM_BYTES_MAX].decode(errors="replace")
 
 
 def _quote(text: str) -> str:

@@ -38,7 +38,8 @@ _REPEATED_ACTIONS: Final = ("delete-records", "elect-leaders", "renew-token")
 """The actions that programs repeat on a schedule."""
 _REMOVALS: Final = ("unregister-broker", "remove-voter", "UnregisterBroker", "RemoveRaftVoter")
 """The actions, and the requests with an unknown outcome, after which a node is no longer asked for its history."""
-BEGAN: Final = "began its history"
+BEGAN: Final = "started with an empty history"
+"""An empty file does not show whether the node is new, or has crashed before it saved anything."""
 REMOVED_NODE: Final = "removed a node from the cluster, whose history is gone"
 DELETE_RECORDS_INTERVAL_S: Final = 60.0
 DELETE_RECORDS_KEYS_MAX: Final = 1000
@@ -90,9 +91,11 @@ class AuditLog:
 
     def record_registry_change(self, line: Fields) -> None:
         """Adds a change to the history that this node's schema registry has made, and has logged with these fields."""
-        (_, principal), (_, address), (_, client_id), (_, action), *fields = line
-        origin = Origin(0, str(client_id), str(principal), str(address), "REGISTRY")
-        self.record(origin, [Change(str(action), fields)], with_lines=False)
+        (_, principal), (_, address), (_, client_id), (_, action), *rest = line
+        fields = dict(rest)
+        claimed_name = str(fields.pop("claimed_name", ""))
+        origin = Origin(0, str(client_id), str(principal), str(address), "REGISTRY", claimed_name=claimed_name)
+        self.record(origin, [change(str(action), *fields.items())], with_lines=False)
 
     def flush(self) -> None:
         """Records the changes that still wait for their turn. Called before the node stops."""

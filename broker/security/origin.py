@@ -6,14 +6,11 @@ arrives directly, inside an Envelope request, or from the broker in the same pro
 
 from __future__ import annotations
 
-from typing import Final
-
 import msgspec
 
+from common.audit import decode_claimed_name
 from protocol.extensions.tags import Tag, read_tag
 from protocol.schema import Message
-
-CLAIM_BYTES_MAX: Final = 64
 
 
 class Origin(msgspec.Struct, frozen=True, gc=False):
@@ -46,7 +43,7 @@ class Origin(msgspec.Struct, frozen=True, gc=False):
 
 def read_claimed_name(request: Message) -> str:
     """Returns the name that an ApiVersions or Envelope request carries for `Origin.claimed_name`, if any."""
-    return (read_tag(request, Tag.CLAIMED_NAME) or b"")[:CLAIM_BYTES_MAX].decode(errors="replace")
+    return decode_claimed_name(read_tag(request, Tag.CLAIMED_NAME) or b"")
 
 
 def quota_client(principal: str, client_id: str | None) -> tuple[str, str]:

@@ -56,6 +56,8 @@ class Access(NamedTuple):
     """A function that creates the TLS context for `https://` URLs, or raises CredentialsError."""
     headers: Mapping[str, str] = {}
     http: HttpOptions = HttpOptions()
+    claimed_name: str = ""
+    """The person who runs the command under `sudo`. Only Barnabas's registry gets the name, and only with changes."""
 
     def logged_in(self, authorization: str | None) -> Access:
         """Returns a copy that sends `authorization` as the `Authorization` header. With None, the copy sends no such

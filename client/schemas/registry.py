@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
 
@@ -32,6 +33,8 @@ AVRO: Final = "AVRO"
 JSON: Final = "JSON"
 PROTOBUF: Final = "PROTOBUF"
 PERMISSIONS_PATH: Final = "/barnabas/permissions"
+CLAIMED_NAME_HEADER: Final = "barnabas-claimed-name"
+"""An HTTP request header with the percent-encoded name of the person who changes a schema under `sudo`."""
 LATEST: Final = "latest"
 TIMEOUT_S: Final = 30.0
 NAMED_REFERRERS_MAX: Final = 5
@@ -147,6 +150,7 @@ class Registry:
         Raises ClientError for an invalid URL.
         """
         self._transport = Transport(url, access, timeout_s)
+        self._claimed_name = access.claimed_name
         self._schemas: Cache[tuple[SchemaId, str | None], Schema] = Cache(CACHED_CHARACTERS)
 
     def __enter__(self) -> Registry:
@@ -273,7 +277,7 @@ class Registry:
         The subject must be in IMPORT mode. The registry is asked to store the text as it is, to keep the GUID.
         """
         body = {**_body(version), **_annotations(version), "id": version.id, "version": version.version}
-        return self._ask(_Id, "POST", f"{_of(version.subject)}/versions", body, asStored=True).id
+        return self._change(_Id, "POST", f"{_of(version.subject)}/versions", body, asStored=True).id
 
     def associations(self, subject: str) -> list[Association]:
         """Returns the associations of a subject. The list is empty if the registry has no such API."""
@@ -293,7 +297,7 @@ class Registry:
 
         A schema that the subject already has keeps its id and version.
         """
-        return self._ask(_Id, "POST", f"{_of(subject)}/versions", _body(definition), normalize=normalize).id
+        return self._change(_Id, "POST", f"{_of(subject)}/versions", _body(definition), normalize=normalize).id
 
     def look_up(self, subject: str, definition: Definition, *, normalize: bool = False) -> Version | None:
         """Searches the subject's versions for the schema `definition`. Returns the matching version, or None."""
@@ -353,10 +357,10 @@ class Registry:
     def set_mode(self, subject: str, mode: str | None) -> None:
         """Sets a subject's mode, such as IMPORT. None makes the subject inherit its mode."""
         if mode is None:
-            self._transport.ask("DELETE", f"/mode/{_part(subject)}")
+            self._change(object, "DELETE", f"/mode/{_part(subject)}")
         else:
             # Without `force`, IMPORT needs an empty subject, and erases its soft-deleted versions.
-            self._transport.ask("PUT", f"/mode/{_part(subject)}?force=true", {"mode": mode})
+            self._change(object, "PUT", f"/mode/{_part(subject)}?force=true", {"mode": mode})
 
     def settings(self, scope: str | None) -> dict[str, Any]:
         """Returns the settings that are set directly on `scope`: a subject, a context, or None for the whole registry.
@@ -373,13 +377,13 @@ class Registry:
         return {key: value for key, value in found.items() if value is not None}
 
     def set_settings(self, scope: str | None, settings: Mapping[str, Any]) -> None:
-        self._transport.ask("PUT", _config(scope), settings)
+        self._change(object, "PUT", _config(scope), settings)
 
     def set_level(self, level: str, subject: str | None = None) -> None:
-        self._transport.ask("PUT", _config(subject), {"compatibility": level})
+        self._change(object, "PUT", _config(subject), {"compatibility": level})
 
     def unset_level(self, subject: str | None = None) -> None:
-        self._transport.ask("DELETE", _config(subject))
+        self._change(object, "DELETE", _config(subject))
 
     def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
         """Sends a request that deletes a subject or a version.
@@ -388,7 +392,7 @@ class Registry:
         This method looks them up, and adds them to the error.
         """
         try:
-            return self._ask(response_type, "DELETE", path, permanent=permanent)
+            return self._change(response_type, "DELETE", path, permanent=permanent)
         except RegistryRefusedError as error:
             referred = _REFERRED.search(str(error)) if error.code == REFERENCE_EXISTS else None
             if referred is None or not (names := self._describe_referrers(referred[1], referred[2], permanent)):
@@ -405,9 +409,34 @@ class Registry:
         )
         return [f"version {each.version} of '{each.subject}'" for each in places][:NAMED_REFERRERS_MAX]
 
+    @cached_property
+    def _claim_headers(self) -> Mapping[str, str]:
+        """The headers for changes. Another vendor's registry has no use for a person's name, so it does not get it."""
+        if not self._claimed_name:
+            return {}
+        try:
+            self.may_change()
+        except (RegistryRefusedError, RegistryUnavailableError):  # Some registries answer an unknown path with HTML.
+            return {}
+        return {CLAIMED_NAME_HEADER: quote(self._claimed_name, errors="replace")}
+
+    def _change(self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
+        return self._send(response_type, method, path, body, fields, self._claim_headers)
+
     def _ask(self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
+        return self._send(response_type, method, path, body, fields, {})
+
+    def _send(
+        self,
+        response_type: type[T],
+        method: str,
+        path: str,
+        body: object,
+        fields: Mapping[str, bool | str],
+        headers: Mapping[str, str],
+    ) -> T:
         query = urlencode({name: "true" if value is True else value for name, value in fields.items() if value})
-        found = self._transport.ask(method, f"{path}?{query}" if query else path, body)
+        found = self._transport.ask(method, f"{path}?{query}" if query else path, body, headers)
         try:
             return msgspec.convert(found, response_type)
         except msgspec.ValidationError as error:

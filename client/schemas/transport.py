@@ -70,6 +70,13 @@ def _endpoint(url: str) -> Endpoint:
     return Endpoint(parts.scheme, parts.hostname, port, path, shown, login)
 
 
+class _Request(NamedTuple):
+    method: str
+    path: str
+    data: bytes | None
+    headers: Mapping[str, str]
+
+
 class _Response(NamedTuple):
     status: int
     data: bytes
@@ -112,16 +119,16 @@ class Transport:
     def url(self) -> str:
         return self._endpoints[0].shown
 
-    def ask(self, method: str, path: str, body: object = None) -> Any:
+    def ask(self, method: str, path: str, body: object = None, headers: Mapping[str, str] = {}) -> Any:
         """Sends a request with retries, and returns the response's JSON. Raises RegistryUnavailableError or
         RegistryRefusedError.
         """
-        data = None if body is None else json.dumps(body).encode()
+        request = _Request(method, path, None if body is None else json.dumps(body).encode(), headers)
         until_s, retry = time.monotonic() + self._timeout_s, 0
         while True:
             failures: dict[Endpoint, _Failure] = {}
             for endpoint in self._endpoints:
-                outcome = self._attempt(endpoint, method, path, data)
+                outcome = self._attempt(endpoint, request)
                 if not isinstance(outcome, _Failure):
                     return outcome
                 failures[endpoint] = outcome
@@ -135,13 +142,13 @@ class Transport:
             self._sleep(wait_s)
             retry += 1
 
-    def _attempt(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> Any:
+    def _attempt(self, endpoint: Endpoint, request: _Request) -> Any:
         """Sends a request to one URL, and returns the response's JSON or a `_Failure`.
 
         Raises RegistryRefusedError if the registry responds with a non-retriable error.
         """
         try:
-            status, body, retry_after_s = self._exchange(endpoint, method, path, data)
+            status, body, retry_after_s = self._exchange(endpoint, request)
         except _NotSentError as error:
             # An address that has never responded is probably wrong, and the user should hear that at once.
             return _Failure(str(error), endpoint in self._reached, False)
@@ -168,22 +175,21 @@ class Transport:
         for _, connection in idle:
             connection.close()
 
-    def _exchange(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> _Response:
+    def _exchange(self, endpoint: Endpoint, request: _Request) -> _Response:
         # The registry may have closed an idle connection, and only a deletion cannot be repeated.
-        if method != "DELETE" and (idle := self._take(endpoint)) is not None:
+        if request.method != "DELETE" and (idle := self._take(endpoint)) is not None:
             try:
-                return self._send(idle, endpoint, method, path, data)
+                return self._send(idle, endpoint, request)
             except (ConnectionError, ssl.SSLEOFError):
                 pass
-        return self._send(self._connection(endpoint), endpoint, method, path, data)
+        return self._send(self._connection(endpoint), endpoint, request)
 
-    def _send(
-        self, connection: http.client.HTTPConnection, endpoint: Endpoint, method: str, path: str, data: bytes | None
-    ) -> _Response:
+    def _send(self, connection: http.client.HTTPConnection, endpoint: Endpoint, request: _Request) -> _Response:
         try:
             # A proxy takes the whole URL of a plain request, and tunnels an encrypted one.
             base = endpoint.shown if self._access.http.proxy and endpoint.scheme == "http" else endpoint.path
-            connection.request(method, base + path, data, self._headers(endpoint))
+            headers = {**self._headers(endpoint), **request.headers}
+            connection.request(request.method, base + request.path, request.data, headers)
             response = connection.getresponse()
             result = response.read(ANSWER_BYTES_MAX + 1)
             if len(result) > ANSWER_BYTES_MAX:

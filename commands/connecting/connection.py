@@ -42,7 +42,11 @@ def open_client(
 
 def with_sudo_user(settings: Settings) -> Settings:
     """Adds the name of the person who runs this command under `sudo`, which nodes write to the audit log."""
-    return settings._replace(claimed_name=os.environ.get("SUDO_USER", ""))
+    return settings._replace(claimed_name=read_sudo_user())
+
+
+def read_sudo_user() -> str:
+    return os.environ.get("SUDO_USER", "")
 
 
 def key_values(texts: Sequence[str]) -> dict[str, str]:

@@ -82,13 +82,14 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_
     """Returns a client for the Schema Registry that the command should use. Raises ClientError if none is known."""
     from client.schemas.access import access_of
     from client.schemas.registry import Registry
+    from commands.connecting.connection import read_sudo_user
 
     bootstrap = bootstrap_of(options)
     told = named_url(options)
     url = told or usual_url(bootstrap)
     if url is None:
         raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
-    access = access_of(target_of(options).registry_properties(url))
+    access = access_of(target_of(options).registry_properties(url))._replace(claimed_name=read_sudo_user())
     if is_dry_run:
         access = access._replace(headers={**access.headers, DRY_RUN_HEADER: "true"})
     registry = Registry(url, access, timeout_s)

@@ -4,16 +4,22 @@ these lines. A registry that runs in a node also passes the change on to that no
 from __future__ import annotations
 
 from typing import Final
+from urllib.parse import unquote_to_bytes
 
 import msgspec
 
-from common.audit import format_fields, logger
+from client.schemas.registry import CLAIMED_NAME_HEADER
+from common.audit import decode_claimed_name, format_fields, logger
 from gateway.http.api import Request
 
 _VERBS: Final = {"POST": "register", "PUT": "set", "DELETE": "delete"}
 _NOUNS: Final = {"subjects": "schema", "config": "schema-config", "mode": "schema-mode", "contexts": "schema-context"}
 _RESULTS: Final = ("id", "version", "compatibility", "mode")
 """The response fields that go into the audit log. The remaining fields are long, or may hold secrets."""
+
+
+def read_claimed_name(request: Request) -> str:
+    return decode_claimed_name(unquote_to_bytes(request.header(CLAIMED_NAME_HEADER)))
 
 
 def log_change(request: Request, user: str, response: object) -> None:
@@ -30,5 +36,7 @@ def log_change(request: Request, user: str, response: object) -> None:
     elif request.path[0] == "subjects":
         fields["version"] = ",".join(map(str, response if isinstance(response, list) else [response]))
         fields["permanent"] = str(request.flag("permanent")).lower()
+    if claimed_name := read_claimed_name(request):
+        fields["claimed_name"] = claimed_name
     pairs = [(name, "" if value is None else str(value)) for name, value in fields.items()]
     logger.info("%s", format_fields(pairs), extra={"change": pairs})

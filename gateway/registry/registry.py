@@ -19,10 +19,12 @@ from urllib.parse import quote
 
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
+from client.schemas.registry import CLAIMED_NAME_HEADER
+from config.services import REGISTRY_CLIENT_ID
 from gateway.http.api import NO_CONTENT, ApiError, Request, decode_json
 from gateway.http.executor import BusyError, KeyedExecutor
 from gateway.http.service import ServiceConfig
-from gateway.registry.audit import log_change
+from gateway.registry.audit import log_change, read_claimed_name
 from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
 from gateway.registry.calls.table import ExecutionMode, Route
 from gateway.registry.cluster.election import Election
@@ -302,7 +304,7 @@ class Registry:
     def _connect(self, request_s: float) -> Client:
         api_s = max(request_s, self._timeout_s / 2)
         settings = self._config.settings._replace(
-            client_id="barnabas-registry",
+            client_id=REGISTRY_CLIENT_ID,
             request_timeout_s=request_s,
             api_timeout_s=api_s,
             contact_timeout_s=api_s,
@@ -342,10 +344,13 @@ def _is_once_only(request: Request) -> bool:
 def _forwarded_request(request: Request, body: bytes) -> ForwardedRequest:
     query = request.scope["query_string"]
     address = quote(request.scope["raw_path"] + (b"?" + query if query else b""), safe=punctuation)
+    headers = {TAKES_NEW_FIELDS: "true"} if takes_new_fields(request) else {}
+    if claimed_name := read_claimed_name(request):
+        headers[CLAIMED_NAME_HEADER] = quote(claimed_name)
     return ForwardedRequest(
         request.method,
         address,
         None if request.method == "DELETE" else decode_json(body, object),
         request.header("authorization") or None,
-        {TAKES_NEW_FIELDS: "true"} if takes_new_fields(request) else {},
+        headers,
     )

@@ -45,7 +45,7 @@ def test_an_administrator_sees_the_changes_and_others_do_not(browser, served, tm
         rows = page.locator("#list tbody tr")
         expect(rows.first).to_contain_text("add-partitions topic=orders partitions=3 old_partitions=2")
         expect(rows.first.locator("td").nth(1)).to_have_text("admin")
-        expect(page.locator("#completeness")).to_contain_text("when node 1 began its history")
+        expect(page.locator("#completeness")).to_contain_text("when node 1 started with an empty history")
         assert faults(page) == []
         page.get_by_label("Topic", exact=True).fill("orders")
         page.get_by_role("button", name="Show").click()

@@ -74,7 +74,7 @@ def test_authors_permissions_and_restarts(tmp_path, monkeypatch):
                 assert (response.error_code, response.reply) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, b"")
         run.text(f"acl allow User:{PLAIN_USER} alter cluster")
         before = user.run(f"cluster audit --command-config {tmp_path}/user")
-        assert before.code == 0 and "node 1 began its history" in before.errors
+        assert before.code == 0 and "node 1 started with an empty history" in before.errors
 
         node.restart()
         assert read_loaded(run) == before
@@ -85,7 +85,7 @@ def test_authors_permissions_and_restarts(tmp_path, monkeypatch):
 
 
 @pytest.mark.extended
-def test_the_changes_of_a_nodes_registry(tmp_path):
+def test_the_changes_of_a_nodes_registry(tmp_path, monkeypatch):
     (port,) = free_ports(1)
     with running_node(tmp_path, {"gateway.registry.port": str(port)}) as node:
         url, headers = f"http://127.0.0.1:{port}/subjects/orders-value/versions", {"Content-Type": "application/json"}
@@ -94,6 +94,21 @@ def test_the_changes_of_a_nodes_registry(tmp_path):
         (row,) = poll(lambda: Commands(node.bootstrap).rows("cluster audit -t orders"), bool)
         assert (row["action"], row["address"], row["fields"]["id"]) == ("register-schema", "127.0.0.1", "1")
         assert node.log_text().count("action=register-schema") == 1
+
+        monkeypatch.setenv("SUDO_USER", "zoë")
+        run, registry = Commands(node.bootstrap), f"--schema-registry http://127.0.0.1:{port}"
+        (tmp_path / "a.avsc").write_text('"int"')
+        (tmp_path / "a.yaml").write_text("topics: {b: {value-schema: {file: a.avsc, compatibility: NONE}}}")
+        for line in (f"schema register a-value {tmp_path}/a.avsc", f"apply {tmp_path}/a.yaml", "schema delete a-value"):
+            run.text(f"{line} {registry}{' -y' * ('delete' in line)}")
+        rows = poll(lambda: run.rows("cluster audit --user zoë"), lambda rows: len(rows) >= 5)
+        assert {each["action"] for each in rows} == {
+            "create-topic",
+            "register-schema",
+            "set-schema-config",
+            "delete-schema",
+        }
+        assert not any("claimed_name" in each["fields"] for each in rows)
 
 
 @pytest.mark.extended
@@ -158,7 +173,9 @@ def test_nodes_of_the_previous_release_and_their_upgrade(tmp_path, monkeypatch):
         run.text("topic create seen")
         wait_until(lambda: "seen" in [each["topic"] for each in run.rows("topic list")])
         done = read_loaded(run)
-        assert done.code == 0 and read_topics(done) == ["seen"] and "node 1 began its history" in done.errors
+        assert (
+            done.code == 0 and read_topics(done) == ["seen"] and "node 1 started with an empty history" in done.errors
+        )
         switch(controller, previous)
         run.text("topic delete seen -y")
         switch(controller, current)

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from client.schemas.access import Access
+from client.schemas.registry import Registry
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
 from tests.support.registry import RegistryProcess, record_schema, running_registry
@@ -40,6 +42,9 @@ def test_a_follower_forwards(tmp_path: Path, node: BarnabasNode, alone: dict[str
         status, error = second.ask("POST", "/subjects/a%2Fb/versions", {"schema": '"int"'})
         assert (status, error["error_code"]) == (409, 409)
         assert second.ask("DELETE", "/contexts/.empty") == (204, None)
+        with Registry(second.url, Access(claimed_name="ann")) as client:
+            client.set_level("NONE", "claimed")
+        wait_until(lambda: "claimed_name=ann" in first.log_text())
 
 
 def test_a_follower_takes_over(tmp_path: Path) -> None:

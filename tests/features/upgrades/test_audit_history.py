@@ -9,7 +9,7 @@ import msgspec
 
 from broker.environment.environment import SystemClock, ThreadExecutor
 from broker.environment.time_slicing import run_to_completion
-from broker.security.audit import BEGAN, AuditLog
+from broker.security.audit import AuditLog
 from broker.security.audit_persister import LOADING, AuditPersister, open_audit_file
 from protocol.extensions.audit_call import AuditEntry, ReadAudit
 from protocol.extensions.files import AUDIT_HISTORY
@@ -28,7 +28,7 @@ async def test_version_1_has_its_entries_and_is_complete(tmp_path):
     await persister.close(None)
     executor.close()
     reply = run_to_completion(history.read(ReadAudit(count=100, with_routine=True), []))
-    assert (reply.complete.since_ms, reply.complete.reason) == (BEGAN_MS, BEGAN)
+    assert (reply.complete.since_ms, reply.complete.reason) == (BEGAN_MS, "began its history")
     created, altered, purged = (msgspec.msgpack.decode(each, type=AuditEntry) for each in reply.entries)
     assert (created.principal, created.claimed_name, created.address) == ("User:ANONYMOUS", "ann", "127.0.0.1")
     assert (created.client_id, created.action) == ("barnabas", "create-topic")
