@@ -1,7 +1,8 @@
 """Lists who is connected to a cluster, and who would be locked out by a change of users.
 
 An *application* is the set of connections that have the same user, client id, library and address. The *cluster's own*
-connections are those of its nodes, of Barnabas's tools with an administrator's login, and of the tool that asks.
+connections are those of its nodes, and of Barnabas's tools with an administrator's login. The list of applications
+leaves them out, but an answer about a particular user does not.
 """
 
 from __future__ import annotations
@@ -10,16 +11,19 @@ import re
 import time
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from admin.broker_calls import call_brokers
 from admin.revocation import ADMIN_USER, REGISTRY_USER
-from client.client import Client
+from client.client import LOADED_S, Client
 from client.errors import ClientError, RefusedError
 from common.listing import some_of
 from common.quantities import duration_text, pluralize
+from config.services import REGISTRY_CLIENT_ID
 from protocol.errors import ErrorCode
 from protocol.exchange import SOFTWARE_NAME
+from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID
 from protocol.extensions.connections_call import ConnectionsReply, ListConnections, OpenConnection
 from protocol.sasl.scram import MECHANISMS
 
@@ -28,6 +32,17 @@ APPLICATIONS_NAMED: Final = 10
 _NODE_CLIENT_ID: Final = re.compile(r"(broker|node)-\d+-|AddPartitions\w*Manager")
 """The start of the client ids with which brokers connect to each other, including those of Apache Kafka."""
 _TOOL_CLIENT_ID: Final = re.compile(r"(__)?barnabas")
+
+
+class Scope(Enum):
+    APPLICATIONS = auto()
+    OTHERS = auto()
+    """All connections but those of the process that asks."""
+    ALL = auto()
+
+
+def choose_scope(*, wants_all: bool, names_user: bool) -> Scope:
+    return Scope.ALL if wants_all else Scope.OTHERS if names_user else Scope.APPLICATIONS
 
 
 class ClientConnection(NamedTuple):
@@ -95,7 +110,7 @@ class ClusterConnections:
         }
 
 
-def list_connections(client: Client, *, with_own: bool = False) -> ClusterConnections:
+def list_connections(client: Client, scope: Scope = Scope.APPLICATIONS) -> ClusterConnections:
     """Asks all brokers for their connections. Raises ClientError, as for a user without Alter on the cluster."""
     asked = call_brokers(client, ListConnections(), ConnectionsReply)
     now_s = time.time()
@@ -115,7 +130,7 @@ def list_connections(client: Client, *, with_own: bool = False) -> ClusterConnec
         )
         for broker, reply in asked.replies.items()
         for each in reply.connections
-        if with_own or not _is_own(each, client.client_id)
+        if _is_in_scope(each, scope, client.client_id)
     ]
     gaps = [f"{each}, so its connections are unknown" for each in asked.missing]
     gaps += [
@@ -131,11 +146,33 @@ def list_if_permitted(client: Client) -> ClusterConnections | None:
     on the cluster.
     """
     try:
-        return list_connections(client)
+        return list_connections(client, Scope.OTHERS)
     except ClientError as error:
         if isinstance(error, RefusedError) and error.code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
             return None
         return ClusterConnections([], [f"The open connections are unknown: {error}"])
+
+
+def _is_in_scope(connection: OpenConnection, scope: Scope, callers_id: str) -> bool:
+    match scope:
+        case Scope.APPLICATIONS:
+            return not _is_own(connection, callers_id)
+        case Scope.OTHERS:
+            return not _is_of_caller(connection, callers_id)
+        case Scope.ALL:
+            return True
+
+
+def _is_of_caller(connection: OpenConnection, callers_id: str) -> bool:
+    """Only its age tells the caller's connection from that of an earlier command with the same login and client id.
+    Ports would not, because a container's network may translate them.
+    """
+    return (
+        connection.may_be_caller
+        and connection.library == SOFTWARE_NAME
+        and connection.client_id in (callers_id, ADMIN_CALLS_CLIENT_ID)
+        and connection.age_s <= time.monotonic() - LOADED_S
+    )
 
 
 def _is_own(connection: OpenConnection, callers_id: str) -> bool:
@@ -177,7 +214,9 @@ def describe_lockouts(client: Client, users: Collection[str], *, is_deletion: bo
         return []
     names = set(users)
     applications = group_applications(
-        each for each in found.connections if each.user in names and each.login in MECHANISMS
+        each
+        for each in found.connections
+        if each.user in names and each.login in MECHANISMS and not _is_of_registry(each)
     )
     effect = "will be locked out" if is_deletion else "will need the new password"
     lines = [f"An application of {each.user} {effect}: {each.describe()}" for each in applications[:APPLICATIONS_NAMED]]
@@ -185,6 +224,11 @@ def describe_lockouts(client: Client, users: Collection[str], *, is_deletion: bo
         owners = some_of(sorted({each.user for each in more}))
         lines.append(f"{pluralize(len(more), 'more application')} of {owners} {effect}")
     return lines + found.gaps
+
+
+def _is_of_registry(connection: ClientConnection) -> bool:
+    """Only `replace-key` changes the passwords of the built-in users, and it gives the registries theirs."""
+    return connection.user in (ADMIN_USER, REGISTRY_USER) and connection.client_id == REGISTRY_CLIENT_ID
 
 
 def format_age(time_ms: object) -> str:

@@ -18,7 +18,7 @@ from client.client import Client
 from client.connection import Connection
 from client.consumer.fetch_buffer import FetchBuffer, MemoryBudget, PollResult
 from client.consumer.subscription import Subscription
-from client.errors import ClientError, RefusedError, UnreachableError
+from client.errors import ClientError, LoginRefusedError, RefusedError, UnreachableError
 from client.groups import CONSUMER, Position, commit, committed, stable_offsets
 from client.membership import JoinOptions, Membership
 from client.offsets import UNKNOWN, list_offsets
@@ -112,6 +112,9 @@ class Consumer:
         """
         self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
+        self._is_locked_out = False
+        """Whether the cluster has refused the login since the last `adopt`. The consumer then sends nothing of its own
+        accord, because a broker reports repeated failed logins as a problem."""
 
     def adopt(self, of_client: Settings) -> None:
         """Makes the consumer use the credentials from the given settings, and marks the consumer as in use.
@@ -122,6 +125,7 @@ class Consumer:
         self._used_s = self._clock()
         self._client.adopt(of_client)
         self._patient.adopt(of_client)
+        self._is_locked_out = False
 
     def subscription(self) -> list[str]:
         return [] if self._subscription is None else self._subscription.topics
@@ -253,17 +257,19 @@ class Consumer:
 
         Returns the seconds until the next call is due.
         """
-        if self._clock() >= self._due["pause"]:
+        if self._clock() >= self._due["pause"] and not self._is_locked_out:
             try:
                 self._maintain()
                 self.last_error = None
             except ClientError as error:
                 self.last_error = error
+                self._is_locked_out |= isinstance(error, LoginRefusedError)
                 self._due["pause"] = self._clock() + PAUSE_S
-        return max(self._next_due() - self._clock(), 0.0)
+        return math.inf if self._is_locked_out else max(self._next_due() - self._clock(), 0.0)
 
     def close(self) -> None:
-        self.unsubscribe()
+        if not self._is_locked_out:
+            self.unsubscribe()
         self._reader.close()
         self._client.close()
 
@@ -393,8 +399,10 @@ class Consumer:
         Errors are ignored. A later commit usually succeeds, and at worst some records are delivered again.
         """
         if self._settings.auto_commit_s is not None and self._positions() != self._committed:
-            with suppress(ClientError):
+            try:
                 self.commit()
+            except ClientError as error:
+                self._is_locked_out |= isinstance(error, LoginRefusedError)
 
     def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> bool:
         """Fills a poll result with buffered and newly fetched records.

@@ -4,7 +4,8 @@ A consumer borrows a thread only for a heartbeat, a rebalance or a *job*, which 
 seek. It holds no thread while a request waits for records. One timer schedules the heartbeats of all consumers.
 
 Each user has a separate namespace of instances, so only the user that created an instance can find it. An instance ends
-when it is deleted or the process exits. It also ends after `consumer.instance.timeout.ms` without a request.
+when it is deleted or the process exits. It also ends after `consumer.instance.timeout.ms` without a request. After a
+refused login, it only waits for its next request, whose credentials may be newer.
 
 The proxy does not scale to very large consumer groups. During a rebalance, every member of the group needs a thread,
 and fetches its topics' metadata separately. One group of 1,000 members on 1,000 partitions overloads a proxy.

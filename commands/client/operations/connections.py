@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
-from admin.connections import format_age, group_applications, list_connections
+from admin.connections import choose_scope, format_age, group_applications, list_connections
 from commands.arguments import client_of, output_format
 from commands.terminal.rows import NOTHING, Column, cell_text, note, show, warn
 from common.exits import FAILED, OK
@@ -39,18 +39,19 @@ _CONNECTIONS: Final = (
 
 
 def run(options: argparse.Namespace) -> int:
+    users = [each.removeprefix("User:") for each in options.names]
     with client_of(options) as client:
-        found = list_connections(client, with_own=options.all)
+        found = list_connections(client, choose_scope(wants_all=options.all, names_user=bool(users)))
     chosen = [
         each
         for each in found.connections
-        if _matches(each.user, options.names)
+        if _matches(each.user, users)
         and _matches(each.client_id, options.client_id)
         and _matches(each.address, options.address)
     ]
     form = output_format(options)
     if not chosen:
-        which = "matching application" if found.connections else "application"
+        which = "matching application" if found.connections or users else "application"
         note(f"No {which} is connected{' to the brokers that have replied' if found.gaps else ''}.", form)
     elif options.each:
         show((each._asdict() for each in sorted(chosen)), _CONNECTIONS, form)

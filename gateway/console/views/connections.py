@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from admin.connections import Application, ClientConnection, format_age, group_applications, list_connections
+from admin.connections import (
+    Application,
+    ClientConnection,
+    choose_scope,
+    format_age,
+    group_applications,
+    list_connections,
+)
 from client.errors import RefusedError
 from gateway.console.problems import text_of
 from gateway.console.request_context import RequestContext
@@ -22,8 +29,9 @@ _COLUMNS: Final[Columns[Application | ClientConnection]] = {
 
 def applications(context: RequestContext) -> Mapping[str, Any]:
     fields = context.fields
+    scope = choose_scope(wants_all=bool(fields["all"]), names_user=bool(fields["user"]))
     try:
-        found = list_connections(context.client, with_own=bool(fields["all"]))
+        found = list_connections(context.client, scope)
     except RefusedError as error:  # The other tabs may still be allowed.
         return {"found": None, "why": text_of(error, context.user_context.user)}
     chosen = [each for each in found.connections if fields["user"] in ("", each.user)]

@@ -3,6 +3,7 @@
 import json
 import signal
 import socket
+import time
 from contextlib import ExitStack, contextmanager
 
 import pytest
@@ -10,6 +11,8 @@ import pytest
 from client.addresses import parse_addresses
 from client.broker_status import ask_status
 from client.client import Client
+from client.consumer.consumer import Consumer, ConsumerSettings
+from client.consumer.fetch_buffer import MemoryBudget
 from client.errors import LoginRefusedError
 from client.settings import settings_of
 from client.users import NewPassword, alter_passwords, describe_passwords
@@ -19,6 +22,7 @@ from protocol.extensions.connections_call import ListConnections
 from protocol.extensions.files import DELETED_USERS
 from protocol.extensions.refusals import REFUSALS_KEY, Refusal
 from protocol.extensions.serialization import to_msgpack
+from protocol.ids import TopicPartition
 from protocol.messages.metadata import MetadataRequest
 from protocol.sasl.scram import SCRAM_SHA_512
 from tests.features.console.secured import PLAIN_PASSWORD, PLAIN_USER, secured
@@ -105,11 +109,64 @@ def test_applications_are_grouped_and_filtered(site):
         assert [each["login"] for each in rows("cluster connections sh* --client-id check* --each")] == [
             "SCRAM-SHA-512"
         ] * 2
-        assert rows("cluster connections ANONYMOUS --each")[0]["port"] == old.getsockname()[1]
+        assert rows("cluster connections ANONYMOUS --client-id old --each")[0]["port"] == old.getsockname()[1]
         assert rows("cluster connections --address 10.*") == []
         assert ADMIN_CALLS_CLIENT_ID in {each["client_id"] for each in rows("cluster connections --all")}
         assert "3 from 127.0.0.1" in site.commands.text("user list shop --table")
     wait_until(lambda: rows("user list shop")[0]["connections"] == 0)
+
+
+def test_a_named_user_has_the_connections_of_other_commands(site, tmp_path, monkeypatch):
+    site.create_user("admin")
+    login = tmp_path / "login"
+    login.write_text("".join(f"{key}={value}\n" for key, value in build_login("admin").items()))
+
+    def run(line):
+        monkeypatch.setattr("admin.connections.LOADED_S", time.monotonic())  # As in a new process.
+        return Commands(site.for_users).run(f"{line} --command-config {login}")
+
+    with site.log_in("admin", "barnabas"), site.log_in("admin", "barnabas-console"):
+        assert json.loads(run("user list admin").out)["connections"] == 2
+        for name in ("admin", "User:admin"):
+            rows = map(json.loads, run(f"cluster connections {name}").out.splitlines())
+            assert [each["client_id"] for each in rows] == ["barnabas", "barnabas-console"]
+        assert run("user delete admin").errors.count("will be locked out") == 2
+    wait_until(lambda: json.loads(run("user list admin").out)["connections"] == 0)
+
+
+@pytest.mark.parametrize("is_subscribed", [True, False])
+def test_a_locked_out_consumer_of_the_proxy_waits_for_new_credentials(site, monkeypatch, is_subscribed):
+    user, now_s, logins = f"proxied-{is_subscribed}", 0, []
+    site.create_user(user)
+    site.commands.text(f"topic create {user}")
+    site.commands.text(f"acl allow User:{user} consume topic {user} group {user}")
+    good, bad = (settings_of(build_login(user, each)) for each in (PASSWORD, "outdated"))
+    settings = ConsumerSettings(user, auto_commit_s=5.0)
+    consumer = Consumer(parse_addresses(site.for_users), good, settings, MemoryBudget(1 << 20), lambda: now_s)
+
+    def maintain_later():
+        nonlocal now_s
+        now_s += 10
+        consumer.maintain()
+        return consumer.assignment() and consumer.last_error is None
+
+    if is_subscribed:
+        consumer.subscribe([user])
+    else:
+        consumer.assign([TopicPartition(user, 0)])
+        wait_until(maintain_later)
+        consumer.seek({TopicPartition(user, 0): 7}, {})  # Only the automatic commit is left to do.
+    consumer.adopt(bad)
+    consumer._client.close()
+    opening = Client._open
+    monkeypatch.setattr(Client, "_open", lambda *arguments: logins.append(now_s) or opening(*arguments))
+    for _ in range(5):
+        maintain_later()
+    assert len(set(logins)) == 1
+    consumer.adopt(good)
+    wait_until(maintain_later)
+    assert len(set(logins)) > 1
+    consumer.close()
 
 
 def test_a_client_id_stays_short_text(site):
