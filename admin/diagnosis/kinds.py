@@ -925,6 +925,13 @@ DENIED_RECENTLY: Final = _declare(
     "A request was denied in the last ten minutes.",
     why_no_alert="It is no problem yet.",
 )
+LOGIN_REFUSED_RECENTLY: Final = _declare(
+    "login-refused-recently",
+    Area.REFUSALS,
+    Urgency.NOTE,
+    "A deleted user failed to log in during the last 24 hours.",
+    why_no_alert="The application may have been stopped since.",
+)
 MEMBER_REJECTED_RECENTLY: Final = _declare(
     "member-rejected-recently",
     Area.REFUSALS,

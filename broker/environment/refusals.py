@@ -72,7 +72,7 @@ class _Row:
         self._rule = rule
         self.count = self.size_bytes = 0
         self.address = self.detail = ""
-        self.grace_s = 0.0
+        self.grace_s = self.kept_s = 0.0
         self.first_s = self.last_s = now_s
         self._burst_s = self._attempt_s = now_s
         self.working_s = -math.inf
@@ -91,7 +91,7 @@ class _Row:
         self.last_s = now_s
 
     def is_outdated(self, now_s: float, period_s: float) -> bool:
-        return now_s - self.last_s > self._rule.kept_periods * period_s
+        return now_s - self.last_s > max(self._rule.kept_periods * period_s, self.kept_s)
 
     def is_problem(self, now_s: float) -> bool:
         if self.last_s - self.first_s < self.grace_s:
@@ -126,9 +126,10 @@ class RefusalTable:
         size_bytes: int = 0,
         detail: str = "",
         grace_s: float = 0.0,
+        kept_s: float = 0.0,
     ) -> None:
         """Counts a refused request or dropped record. The refusal is not reported as a problem until it has kept
-        recurring for at least `grace_s`."""
+        recurring for at least `grace_s`. Its row does not expire before `kept_s` have passed."""
         key = _shorten(key)
         now_s = self._monotonic()
         row = self._rows[key.kind].get(key)
@@ -137,7 +138,7 @@ class RefusalTable:
         if row is None or row.is_outdated(now_s, self.period_s):
             row = self._rows[key.kind][key] = _Row(_RULES[key.kind], now_s)
         row.add(count, now_s)
-        row.address, row.detail, row.grace_s = address, _cut(detail), grace_s
+        row.address, row.detail, row.grace_s, row.kept_s = address, _cut(detail), grace_s, kept_s
         row.size_bytes = max(row.size_bytes, size_bytes)
 
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from broker.security import denials
+from broker.security.deleted_users import KEPT_MS
 from protocol.acls import Operation, PatternType, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
@@ -31,6 +32,8 @@ CRASH_PERIODS: Final = 4
 
 `PERIOD_S` is normally 15 minutes, so a crash is reported for an hour.
 """
+REVOCATION_S: Final = 10.0
+"""How long after its deletion a user can still make requests, on open connections or through the registry."""
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
 """The SASL mechanism names that may be recorded for a failed login. Other names are not recorded, because an
@@ -62,8 +65,11 @@ class RefusalMonitor:
             self._table.add(key, address=connection.client_host)
         elif user := login.find_known_user(self._is_known):
             key = _login_key(user)
-            is_deleted = login.is_scram and not self._find_iterations(key)
-            self._table.add(key, address=connection.client_host, detail="deleted" if is_deleted else "")
+            if login.is_scram and not self._find_iterations(key):
+                # A nightly job fails once, and the operator looks in the morning.
+                self._table.add(key, address=connection.client_host, detail="deleted", kept_s=KEPT_MS / 1000)
+            else:
+                self._table.add(key, address=connection.client_host)
 
     def _is_known(self, user: str) -> bool:
         """Whether a name is that of a SCRAM user, for either mechanism, or of a recently deleted one.
@@ -150,6 +156,10 @@ class RefusalMonitor:
                 age_s = session_ages_s.get((key.principal, row.address))
                 return age_s is not None and age_s < row.last_age_s
             case RefusalKind.DENIAL:
+                # A later denial is of another login with that name, such as a certificate.
+                user = key.principal.removeprefix("User:")
+                if self._deleted_users.was_deleted_within(user, row.last_age_s + REVOCATION_S):
+                    return True
                 return self._allows(key, row.address, key.operation) or not self._is_needed(key, row.address)
             case RefusalKind.TOO_LARGE:
                 overrides = self._node.metadata.image.configs.of_topic(key.name)

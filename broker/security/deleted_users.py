@@ -47,8 +47,11 @@ class DeletedUsers:
         self._has_failed = False
 
     def __contains__(self, user: str) -> bool:
+        return self.was_deleted_within(user, KEPT_MS / 1000)
+
+    def was_deleted_within(self, user: str, seconds: float) -> bool:
         deleted_ms = self._deleted_ms.get(user)
-        return deleted_ms is not None and self._environment.clock.wall_ms() - deleted_ms <= KEPT_MS
+        return deleted_ms is not None and self._environment.clock.wall_ms() - deleted_ms <= seconds * 1000
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if delta.scram_delta is None:

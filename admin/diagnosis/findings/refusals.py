@@ -73,7 +73,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         for each in broker.refusals or ():
             if each.key.kind is RefusalKind.CRASH and each.is_problem:
                 yield _describe_crashes(broker, each)
-            elif each.is_problem or (_has_note(each.key) and each.last_age_s < RECENT_S):
+            elif each.is_problem or _is_of_deleted_user(each) or (_has_note(each.key) and each.last_age_s < RECENT_S):
                 rows.append(each)
     # A client also sends its lookups to brokers that do not see it write or read.
     harmless = {each.key for each in rows if each.is_client_working}
@@ -129,9 +129,13 @@ def describe_refusals(
         key = alike[0].key
         found = kinds.find_kind(kind, like=kinds.REQUESTS_INVALID)
         severity = Severity.NOTE
-        if kind is RefusalKind.LOGIN and _is_user_deleted(alike):
-            # A script that changes a password ends with the deletion, and must be able to see that it has failed.
-            severity = Severity.WARNING
+        is_problem = any(each.is_problem for each in alike)
+        if any(map(_is_of_deleted_user, alike)):
+            if is_problem:
+                # A script that changes a password ends with the deletion, and must be able to see that it has failed.
+                severity = Severity.WARNING
+            else:
+                found = kinds.LOGIN_REFUSED_RECENTLY
             text, remedy = _describe_deleted_user(alike, command, has_client_folders)
         elif kind is RefusalKind.LOGIN:
             text, remedy = _describe_logins(alike, command, has_client_folders)
@@ -140,7 +144,7 @@ def describe_refusals(
             text, remedy = _describe_expired_offsets(alike, command)
         else:
             text, remedy = _DESCRIPTIONS[kind](alike, command)
-        if not any(each.is_problem for each in alike):
+        if not is_problem:
             if kind is RefusalKind.DENIAL:
                 found = kinds.DENIED_RECENTLY
             elif find_member_cause(key) is not None:
@@ -200,9 +204,9 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
     return text, join_steps(remedy, renew)
 
 
-def _is_user_deleted(rows: Sequence[Refusal]) -> bool:
-    """Whether the user of these failed logins had been deleted, and has not been created again."""
-    return any(each.detail and not each.scram_iterations for each in rows)
+def _is_of_deleted_user(row: Refusal) -> bool:
+    """Whether these are failed logins of a user that had been deleted, and has not been created again."""
+    return row.key.kind is RefusalKind.LOGIN and bool(row.detail) and not row.scram_iterations
 
 
 def _describe_deleted_user(

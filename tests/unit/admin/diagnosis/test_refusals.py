@@ -39,6 +39,13 @@ def test_a_deleted_user_is_not_taken_for_one_of_plain():
     assert finding.text.startswith("the user shop") and finding.severity is Severity.NOTE
 
 
+def test_one_failed_login_of_a_deleted_user_is_a_note_that_is_not_sent():
+    row = Refusal(RefusalKey(RefusalKind.LOGIN, "User:job"), 1, 30_000, 30_000, scram_iterations={}, detail="deleted")
+    [finding] = find([row])
+    assert (finding.kind, finding.severity, is_urgent(finding)) == ("login-refused-recently", Severity.NOTE, False)
+    assert not find([replace(row, scram_iterations={"SCRAM-SHA-512": 4096})])
+
+
 def test_a_user_has_one_finding_for_all_brokers_which_can_be_ignored():
     [finding] = find([deny_group("a")], [deny_group("a"), deny_group("b; c", is_problem=False)], [])
     assert "barnabas acl allow User:shop consume group a group 'b; c' " in finding.remedy

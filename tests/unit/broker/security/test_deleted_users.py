@@ -6,6 +6,7 @@ from broker.metadata.image import MetadataImage, ScramImage
 from broker.node.refusal_monitor import RefusalMonitor
 from broker.security import deleted_users
 from broker.security.deleted_users import KEPT_MS, DeletedUsers
+from protocol.acls import Operation
 from tests.support.memory_files import MemoryFiles
 
 PATH = "/data/users"
@@ -87,4 +88,20 @@ def test_logins_that_keep_failing_do_not_look_solved_after_a_day():
         return [each.is_problem for each in table]
 
     assert fail_from(KEPT_MS - 60_000) == [True]
+    assert fail_from(KEPT_MS * 3 // 2) == [False]  # The row stays for a day, but the name is unknown by now.
     assert fail_from(2 * KEPT_MS) == []
+
+
+def test_a_deletion_solves_only_the_denials_before_it():
+    machine = Machine()
+    users = machine.start("bob")
+    table = RefusalTable(lambda: machine.now_ms / 1000, lambda: 900)
+    authorizer = SimpleNamespace(explain=lambda *_: (False, None))
+    monitor = RefusalMonitor(SimpleNamespace(refusals=table, authorizer=authorizer), None, users)
+    monitor.add_registry_denial("bob", Operation.READ, "pay")
+    assert monitor.find_unsolved()
+    publish(users)
+    machine.now_ms += 60_000
+    assert not monitor.find_unsolved()
+    monitor.add_registry_denial("bob", Operation.READ, "pay")
+    assert monitor.find_unsolved()
