@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from admin.ineffective_acls import canonical_user, is_user_list
@@ -123,9 +123,8 @@ def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
     return found
 
 
-def format_entity(entity: Mapping[str, str | None]) -> str:
+def format_entity(entity: Mapping[str, str | None], quote: Callable[[str], str] = quote_spaces) -> str:
     words = {kind: word for word, kind in KINDS.items()}
     return " ".join(
-        f"default-{words[kind]}" if name is None else f"{words[kind]} {quote_spaces(name)}"
-        for kind, name in entity.items()
+        f"default-{words[kind]}" if name is None else f"{words[kind]} {quote(name)}" for kind, name in entity.items()
     )

@@ -289,7 +289,7 @@ class Exporter:
     def _quotas(self) -> Iterator[tuple[str, object]]:
         for entity, values in describe_quotas(self._client, {}, is_strict=False):
             named = {kind: entity[kind] for kind in KINDS.values() if kind in entity}
-            owner = format_entity({kind: None if name is None else _quote(name) for kind, name in named.items()})
+            owner = format_entity(named, _quote)
             numbers = {key: format_quota(value) for key, value in sorted(values.items())}
             try:
                 parse_quotas(owner, Value({key: Value(str(each), owner) for key, each in numbers.items()}, owner))
