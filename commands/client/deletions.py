@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from client.client import Client
 from commands.arguments import output_format
 from commands.terminal.questions import NotConfirmedError, confirm, describe_names
-from commands.terminal.rows import OutputMode, note, show
+from commands.terminal.rows import OutputFormat, OutputMode, note, show
 
 if TYPE_CHECKING:
     from admin.effects.deletions import Deletions
@@ -51,6 +51,6 @@ def show_dry_run(deletions: Deletions, options: argparse.Namespace) -> None:
     _show_sentences(deletions, form)
 
 
-def _show_sentences(deletions: Deletions, form: OutputMode) -> None:
+def _show_sentences(deletions: Deletions, form: OutputFormat) -> None:
     for sentence in deletions.describe():
         note(sentence, form)

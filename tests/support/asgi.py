@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -48,7 +49,8 @@ def ask(
     async def run() -> None:
         await app(scope, receive, send)
 
-    asyncio.run(run())
+    with ThreadPoolExecutor(1) as thread:  # After a test with a browser, Playwright's loop is running on this one.
+        thread.submit(asyncio.run, run()).result()
     start, *rest = sent
     return Answer(
         start["status"],

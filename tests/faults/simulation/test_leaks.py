@@ -91,6 +91,8 @@ def test_churn_leaves_nothing_behind(monkeypatch):
     for limit in ("TOPICS_MAX", "GROUPS_MAX"):  # It fills the time series too, which would otherwise take a week.
         monkeypatch.setattr(history, limit, ROUNDS // 4)
     monkeypatch.setattr(history, "POINTS_KEPT", dict.fromkeys(history.POINTS_KEPT, 1))
+    for limit in ("ENTRIES_MAX", "ROUTINE_ENTRIES_MAX"):
+        monkeypatch.setattr(f"broker.security.audit_history.{limit}", ROUNDS // 4)
     # These two caches have limits that a few rounds would not reach.
     monkeypatch.setattr("protocol.coordinator.partitioning.CACHED_IDS_MAX", 2)
     schemas = transaction_records._partitions_schema

@@ -163,7 +163,9 @@ def test_instances_get_ids_and_then_other_topics_and_timeouts(app):
 
 def test_assigning_instances_continue_at_the_groups_offsets(app):
     app.start_all(CLASSIC)
-    app.stop(0, 1)
+    app.stop(0)
+    app.settle()  # If librdkafka is closed during a rebalance, it leaves the group before its last commit.
+    app.stop(1)
     app.start_all({}, assigns=True)
     assert app.count == 2 * PARTITIONS, "no record is read twice"
 

@@ -44,6 +44,7 @@ NOT_SHOWN = {
         for name in BROKER_KEYS
         if name.startswith("sasl.")
     },
+    "barnabas.protected": "has its own commands: tests/features/protect",
     "group.consumer.assignment.interval.ms": "is for groups: tests/kafka/conformance/test_consumer_groups.py",
     "group.share.assignment.interval.ms": "is for groups: tests/unit/config/test_dynamic.py",
     "group.streams.assignment.interval.ms": "is for groups, and is read as that of share groups",

@@ -112,7 +112,8 @@ def test_revoked_access_ends_everywhere(node, name, command):
         connect(node, ADMIN_USER, read_key(node.key).derive_password(ADMIN_USER)) as other,
     ):
         assert all(map(is_served, (client, by_token, other)))
-        assert node.run(*command.split()).stderr == ""
+        warnings = node.run(*command.split()).stderr.splitlines()
+        assert warnings and all(f"An application of {name} will" in each for each in warnings)
         wait_until(lambda: not is_served(client) and not is_served(by_token))
         assert is_served(other)
     poll(get_statuses, [401, 401, 303].__eq__, pause_s=0.5)

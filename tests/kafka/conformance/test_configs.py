@@ -13,6 +13,7 @@ import pytest
 from config.definition import ConfigKey, Effect, UpdateMode
 from config.keys import BROKER_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from config.migration import SOURCE_KEY
+from config.protection import PROTECTED
 from tests.kafka.conformance.brokers import Pair
 from tests.kafka.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.kafka.conformance.client import Client
@@ -372,7 +373,7 @@ def judged(b: Client, kind: int, name: str, key: ConfigKey) -> None:
 def every_key_of_a_topic(b: Client, v: int) -> None:
     name, _ = b.create()
     for key in TOPIC_KEYS.values():
-        if key.name != SOURCE_KEY:
+        if key.name not in (SOURCE_KEY, PROTECTED):
             judged(b, TOPIC, name, key)
 
 
