@@ -108,6 +108,7 @@ class Logins:
         self._lock = threading.Lock()
         self._free = threading.BoundedSemaphore(LOGINS_MAX)
         self._known: OrderedDict[bytes, _CachedLogin] = OrderedDict()
+        self._expiry: threading.Timer | None = None
         self._mechanisms: tuple[float, Sequence[str]] | None = None
 
     def authenticate(self, credentials: Credentials) -> AuthenticatedUser:
@@ -168,10 +169,8 @@ class Logins:
         return True
 
     def _recall(self, key: bytes) -> _CachedLogin | None:
-        now_s = self._clock()
         with self._lock:
-            for old in [old for old, each in self._known.items() if each.until_s <= now_s]:
-                self._known.pop(old).user.clients.close()
+            self._drop_expired()
             if key not in self._known:
                 return None
             self._known.move_to_end(key)
@@ -183,7 +182,26 @@ class Logins:
             known = self._known.setdefault(key, _CachedLogin(user, self._clock() + GOOD_S, self._clock()))
             if len(self._known) > USERS_MAX:
                 self._known.popitem(last=False)[1].user.clients.close()
+            self._schedule_expiry()
             return known.user
+
+    def _drop_expired(self) -> None:
+        now_s = self._clock()
+        for old in [old for old, each in self._known.items() if each.until_s <= now_s]:
+            self._known.pop(old).user.clients.close()
+
+    def _schedule_expiry(self) -> None:
+        """Without this, a user would be listed as connected long after its last HTTP request."""
+        if self._known and self._expiry is None:
+            self._expiry = threading.Timer(RECHECK_S, self._on_expiry)
+            self._expiry.daemon = True
+            self._expiry.start()
+
+    def _on_expiry(self) -> None:
+        with self._lock:
+            self._expiry = None
+            self._drop_expired()
+            self._schedule_expiry()
 
     def _log_in(self, credentials: Credentials) -> AuthenticatedUser:
         offered = self.mechanisms()

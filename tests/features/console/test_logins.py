@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
+from admin.connections import list_connections
 from client.acls import Entry, Pattern, create_acls
 from client.addresses import Address, parse_addresses
 from client.client import Client
@@ -106,6 +107,21 @@ def test_a_changed_password_ends_a_login(node: Secured) -> None:
     assert logins.authenticate(Password("dora", "old")) is first
     now_s = 2 * RECHECK_S
     assert not _is_accepted(logins, Password("dora", "old"))
+
+
+def test_an_unused_login_closes_its_connections(node: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_connected() -> bool:
+        return any(each.user == "erin" for each in list_connections(node.admin).connections)
+
+    monkeypatch.setattr(module, "RECHECK_S", 0.05)
+    now_s = 0.0
+    node.set_password("erin", "secret")
+    user = Logins(node.addresses, WITHOUT_CREDENTIALS, lambda: now_s).authenticate(Password("erin", "secret"))
+    with user.clients.lend() as borrowed:
+        borrowed.view()
+    assert is_connected()
+    now_s = module.GOOD_S
+    wait_until(lambda: not is_connected())
 
 
 def test_the_least_recent_login_is_evicted(node: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
