@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.client import Client
-from bench.comparison import BARNABAS, CONTROL, compare
+from bench.comparison import BARNABAS, CONTROL, format_report
 from bench.options import parse_round_options
 from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section
 from bench.results import Conditions, Results, describe_conditions, median_and_spread
@@ -120,11 +120,10 @@ def _measure(rounds: int, scale: float) -> Mapping[str, Mapping[str, list[float]
 def section(results: Results) -> Section:
     if SECTION not in results:
         return Section(PERFORMANCE, SECTION, NOT_MEASURED, NOT_MEASURED)
-    lines = ["| | unit | Barnabas | kfake | ratio |", "|---|---|---:|---:|---:|"]
+    lines = ["| | unit | Barnabas | kfake |", "|---|---|---:|---:|"]
     for figure, unit in UNITS.items():
-        rounds = {column: each[figure] for column, each in results.measured(SECTION).items()}
-        ours, theirs = (median_and_spread(rounds[column]) for column in (BARNABAS, KFAKE))
-        lines.append(f"| {figure} | {unit} | {ours} | {theirs} | {compare(rounds, KFAKE).format()} |")
+        ours, theirs = (median_and_spread(results.rounds(SECTION, column, figure)) for column in (BARNABAS, KFAKE))
+        lines.append(f"| {figure} | {unit} | {ours} | {theirs} |")
     return Section(PERFORMANCE, SECTION, "\n".join(lines), describe_conditions([results.conditions(SECTION)]))
 
 
@@ -132,7 +131,8 @@ def main() -> int:
     options = parse_round_options(__doc__)
     results, conditions = Results(DATA), Conditions.now(options.rounds, options.scale)
     results.put(SECTION, conditions, _measure(options.rounds, options.scale))
-    sys.stdout.write(section(results).text + "\n")
+    rows = {figure: {column: each[figure] for column, each in results.measured(SECTION).items()} for figure in UNITS}
+    sys.stdout.write(format_report(rows) + "\n")
     if options.write:
         results.save()
         section(results).write()

@@ -294,8 +294,8 @@ def test_an_internal_topic_is_decoded_and_warns_before_its_deletion(page, fill, 
     commit(client, "auditors", {TopicPartition("plain", 0): 4711})
     visit(page, "/topics/__consumer_offsets?q=offset%3D4711&by=field")
     expect(page.locator(KEYS)).to_contain_text('"group":"auditors"')
-    for action in ("delete", "empty"):
-        assert "Every group would lose its offsets" in visit(page, f"/topics/__consumer_offsets/{action}")
+    assert "Every group would lose its offsets" in visit(page, "/topics/__consumer_offsets/delete")
+    assert "A compacted topic cannot be" in visit(page, "/topics/__consumer_offsets/empty", 400)
     assert "Warning" not in visit(page, "/topics/plain/delete")
 
 
