@@ -1,7 +1,7 @@
 """The call of the private API with which a login asks whether it has a permission itself.
 
 Kafka's authorized operations (KIP-430) cannot say whether a login may create some topic, use a transactional id, or
-delete topics by its rights on the cluster. The reply is a MessagePack boolean.
+delete topics by its permissions on the cluster. The reply is a MessagePack boolean.
 """
 
 from __future__ import annotations
