@@ -22,6 +22,7 @@ from client.schemas.errors import REFERENCE_EXISTS, RegistryRefusedError, Regist
 from client.schemas.transport import Transport
 from client.schemas.wire import SchemaId
 from common.read_ahead import read_ahead
+from protocol.extensions.audit_call import CLAIMED_NAME_HEADER
 
 if TYPE_CHECKING:
     from schemas import Schema
@@ -33,8 +34,6 @@ AVRO: Final = "AVRO"
 JSON: Final = "JSON"
 PROTOBUF: Final = "PROTOBUF"
 PERMISSIONS_PATH: Final = "/barnabas/permissions"
-CLAIMED_NAME_HEADER: Final = "barnabas-claimed-name"
-"""An HTTP request header with the percent-encoded name of the person who changes a schema under `sudo`."""
 LATEST: Final = "latest"
 TIMEOUT_S: Final = 30.0
 NAMED_REFERRERS_MAX: Final = 5

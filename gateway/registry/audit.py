@@ -8,9 +8,9 @@ from urllib.parse import unquote_to_bytes
 
 import msgspec
 
-from client.schemas.registry import CLAIMED_NAME_HEADER
 from common.audit import decode_claimed_name, format_fields, logger
 from gateway.http.api import Request
+from protocol.extensions.audit_call import CLAIMED_NAME_HEADER
 
 _VERBS: Final = {"POST": "register", "PUT": "set", "DELETE": "delete"}
 _NOUNS: Final = {"subjects": "schema", "config": "schema-config", "mode": "schema-mode", "contexts": "schema-context"}

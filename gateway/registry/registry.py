@@ -19,7 +19,6 @@ from urllib.parse import quote
 
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
-from client.schemas.registry import CLAIMED_NAME_HEADER
 from config.services import REGISTRY_CLIENT_ID
 from gateway.http.api import NO_CONTENT, ApiError, Request, decode_json
 from gateway.http.executor import BusyError, KeyedExecutor
@@ -38,6 +37,7 @@ from gateway.registry.options import Options
 from gateway.registry.state import errors
 from gateway.registry.state.records import Config, Outcome
 from gateway.registry.state.state import State
+from protocol.extensions.audit_call import CLAIMED_NAME_HEADER
 
 WAITING_MAX: Final = 2000
 """The maximum number of waiting requests. A request may wait for a free thread, for the `_schemas` topic, or for a

@@ -13,6 +13,8 @@ ENTRIES_MAX: Final = 10_000
 ROUTINE_ENTRIES_MAX: Final = 1000
 """Routine changes have their own limit, so that they do not push out the others."""
 COUNT_MAX: Final = 1 << 30
+CLAIMED_NAME_HEADER: Final = "barnabas-claimed-name"
+"""The HTTP header that carries `AuditEntry.claimed_name`, percent-encoded, to a schema registry."""
 
 
 class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=0):

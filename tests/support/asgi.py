@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -49,8 +48,7 @@ def ask(
     async def run() -> None:
         await app(scope, receive, send)
 
-    with ThreadPoolExecutor(1) as thread:  # After a test with a browser, Playwright's loop is running on this one.
-        thread.submit(asyncio.run, run()).result()
+    asyncio.run(run())
     start, *rest = sent
     return Answer(
         start["status"],

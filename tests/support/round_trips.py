@@ -33,10 +33,10 @@ def counting_registry_round_trips():
     """Yields a list that gets each request of this thread to a registry. Those of other threads overlap."""
     trips, thread, ask = [], threading.current_thread(), Transport.ask
 
-    def asking(transport, method, path, body=None):
+    def asking(transport, method, path, *arguments):
         if threading.current_thread() is thread:
             trips.append(f"{method} {path}")
-        return ask(transport, method, path, body)
+        return ask(transport, method, path, *arguments)
 
     with patch.object(Transport, "ask", asking):
         yield trips

@@ -4,6 +4,7 @@ import csv
 import json
 import re
 import tarfile
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from playwright.sync_api import expect
@@ -162,9 +163,13 @@ def test_the_page_of_a_group_causes_no_failed_requests(after_incident):
             wait_until(lambda: ask_series(client, addresses[0], call).recorded_samples >= count + 2)
             return sum(each.node.failed_requests for each in ask_series(client, addresses[0], call).points if each.node)
 
-    assert ask(app, "/group?id=billing").status == 200
+    def get_status(path):
+        with ThreadPoolExecutor(1) as thread:  # Playwright's event loop may be running on this one.
+            return thread.submit(ask, app, f"{path}?id=billing").result().status
+
+    assert get_status("/group") == 200
     before = await_points()
-    assert [ask(app, f"{path}?id=billing").status for path in ("/group", "/group/explanation")] == [200, 200]
+    assert [get_status(path) for path in ("/group", "/group/explanation")] == [200, 200]
     assert await_points() == before
 
 
