@@ -23,7 +23,7 @@ SUCCESSES = (
     ("topic create orders --if-not-exists -p 9", "orders exists, and keeps its partitions"),
     ("topic delete nothing --if-exists -y", "Nothing was deleted"),
     ("topic alter orders --unset retention.mss", "was not set for topic orders; did you mean retention.ms?"),
-    ("config set topic orders retention.ms=5000", ""),
+    ("config set topic orders retention.ms=5s", ""),
     ("config unset topic orders retention.ms", ""),
     ("config unset topic orders retention.ms", "retention.ms was not set for topic orders"),
     ("topic create _schemas", ""),
