@@ -32,6 +32,12 @@ def write_source_archive(commit, path):
     subprocess.run(["git", "archive", "--prefix=source/", "-o", path, resolve_commit(commit)], cwd=ROOT, check=True)
 
 
+def read_files(commit, *patterns):
+    """Returns the text of the files of a commit that match git's patterns, one after the other."""
+    line = ["git", "grep", "-h", "--no-color", "--no-line-number", "--no-column", "", resolve_commit(commit), "--"]
+    return subprocess.check_output([*line, *patterns], cwd=ROOT, encoding="utf-8")
+
+
 def build_checkout(commit):
     """Returns a cached folder with the files of a commit and its C extension, for `ServerProcess.checkout`.
 
