@@ -14,6 +14,7 @@ From e9c24e5 on, the full archives and the backups have the cluster file that th
 327f187 on, the data directories have the console's history (`barnabas-series`).
 
 `audit/` has the history of changes (`barnabas-audit`) in each version of its format.
+`users/` has the existing and the deleted users (`barnabas-users.json`) in the same way.
 
 `backups/` has a backup of each format version. `python -m tests.features.upgrades.backup CHECKOUT` adds one.
 
