@@ -322,7 +322,10 @@ def _run_delete(options: argparse.Namespace) -> int:
     attempts = Attempts()
     with client_of(options) as client:
         types = {name: group.type for name, group in _find_groups(client, options.names).items()}
-        positions = client.map_by_key(lambda name: positions_of(client, name, types[name]), types)
+        # Deleting a group does not need its offsets, so a failure to read them must not prevent it.
+        positions = client.map_successes(lambda name: positions_of(client, name, types[name]), types)
+        if unread := [name for name in types if name not in positions]:
+            warn(f"The records of {describe_names(unread, 'group')} cannot be counted: the offsets are unavailable")
         deletions = _ask_to_delete(
             client, types, positions, f"Delete {describe_names(list(types), 'group')} with all offsets?", options
         )
@@ -330,12 +333,12 @@ def _run_delete(options: argparse.Namespace) -> int:
         def delete(name: str) -> list[Row]:
             if not options.dry_run:
                 delete_group(client, name)
-            lost = deletions[name]
+            lost = deletions.get(name)
             return [
                 {
                     "group": name,
-                    "may_skip": _sum_if_known([each.may_skip for each in lost]),
-                    "may_reread": _sum_if_known([each.may_reread for each in lost]),
+                    "may_skip": None if lost is None else _sum_if_known([each.may_skip for each in lost]),
+                    "may_reread": None if lost is None else _sum_if_known([each.may_reread for each in lost]),
                     "result": _DRY_RESULT if options.dry_run else "deleted",
                 }
             ]

@@ -7,6 +7,7 @@ from unittest.mock import patch
 from admin.effects.offsets import describe_moves, predict_move
 from client.addresses import Address
 from client.client import Client
+from client.errors import UnreachableError
 from client.groups import CLASSIC, Position, commit
 from client.producer import NewRecord, Producer
 from client.share_consumer import Acknowledgement, ShareConsumer
@@ -174,6 +175,23 @@ def test_a_group_can_be_deleted_while_its_lag_is_unknown():
         assert done.rows == [{"group": "billing", "may_skip": None, "may_reread": None, "result": "deleted"}]
 
     with_shop(test, size=3)
+
+
+def test_groups_are_deleted_although_the_offsets_of_one_cannot_be_read():
+    """Apache Kafka reports an error in place of a queue's start offset if the partition has no leader."""
+
+    async def test(shop):
+        await shop.call(alter_start_offsets, "jobs", {FIRST: 3})
+        with patch("client.share_groups.start_offsets", side_effect=UnreachableError("no leader")):
+            done = await shop.say("group delete billing jobs -y")
+        assert "The records of group jobs cannot be counted" in done.stderr
+        assert [tuple(each.values()) for each in done.rows] == [
+            ("billing", 26, 4, "deleted"),
+            ("jobs", None, None, "deleted"),
+        ]
+        assert (await shop.say("group list")).rows == []
+
+    with_shop(test)
 
 
 def test_the_list_has_the_lag_in_json():
