@@ -188,7 +188,8 @@ class BoundedReadLoop(ReadLoop):
 
     def is_over(self) -> bool:
         now_s = time.monotonic()
-        if now_s > self._checks_held_next_s:
+        # Behind a backlog, a partition's new records may only be waiting for their turn.
+        if self._has_caught_up and now_s > self._checks_held_next_s:
             self._warn_of_held_records()
         if not self._bounds.are_there:
             if not self._has_group and now_s > self._looks_next_s:

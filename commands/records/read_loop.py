@@ -56,6 +56,8 @@ class ReadLoop:
         self._timeout_s = timeout_s
         self._pending: list[bytes] = []
         self._pending_bytes = 0
+        self._has_caught_up = False
+        """Whether the latest poll found no backlog of fetched records."""
         self._seen: dict[TopicPartition, int] = {}
         self._client = client
         self._refusal: ReadRefusedError | None = None
@@ -105,6 +107,7 @@ class ReadLoop:
         last_s = time.monotonic()
         while self.stopped_by is None and (self._maximum is None or self.count < self._maximum) and not self.is_over():
             found = self._poll(0)
+            self._has_caught_up = found is None
             if found is None:
                 self._write_out(output)
                 found = self._poll(SLICE_S if self._timeout_s is None else min(SLICE_S, self._timeout_s))

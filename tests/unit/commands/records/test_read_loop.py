@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import io
 import os
+from unittest.mock import Mock
 
 import pytest
 
+from commands.connecting.librdkafka import library
+from commands.records.bounded_read_loop import BoundedReadLoop, Bounds
 from commands.records.read_loop import ReadLoop
+from commands.records.selection import Selection
 from tests.support.waiting import NEVER_S
 
 
@@ -25,3 +30,20 @@ def test_reading_continues_while_the_output_is_open() -> None:
     with os.fdopen(reader, "rb"), os.fdopen(writer, "wb") as output:
         reading.run(output)
     reading.close()
+
+
+def test_records_behind_a_backlog_are_not_taken_for_those_of_an_open_transaction(monkeypatch, capsys) -> None:
+    """With a slow reader of the output, librdkafka knows a partition's new end long before it delivers the records."""
+
+    def message(partition, error=None):
+        fields = {"topic": "orders", "partition": partition, "offset": 0, "timestamp": (1, 0), "error": error}
+        return Mock(**{f"{name}.return_value": value for name, value in fields.items()})
+
+    end = library().KafkaError(library().KafkaError._PARTITION_EOF)
+    consumer = Mock(**{"get_watermark_offsets.return_value": (0, 1)})
+    consumer.consume.side_effect = [[message(1, end)], [message(0)], [message(0)], [message(1)]]
+    monkeypatch.setattr(library(), "Consumer", lambda _: consumer)
+    monkeypatch.setattr("commands.records.bounded_read_loop.HELD_S", -1)
+    reading = BoundedReadLoop({}, Selection(["orders"], None, is_regex=False), None, Bounds(), lambda _: b"x", 3)
+    reading.run(output := io.BytesIO())
+    assert (output.getvalue(), capsys.readouterr().err) == (b"xxx", "")
