@@ -9,7 +9,7 @@ from typing import Final
 
 from admin.connections import describe_lockouts
 from client.client import Client
-from client.errors import RefusedError
+from client.errors import RefusedError, UnsupportedApiError
 from client.users import NewPassword, alter_passwords, describe_passwords
 from commands.kafka.options import UsageError
 from commands.terminal.rows import warn
@@ -38,7 +38,8 @@ def alter(client: Client, user: str, added: Mapping[str, str], deleted: Sequence
     if others:
         raise UsageError(f"Passwords cannot be altered together with other configs: {escape(', '.join(others))}")
     new = {MECHANISMS[key]: _password(key, text) for key, text in added.items()}
-    with suppress(RefusedError):  # The change itself reports a missing permission, in Kafka's words.
+    # The change itself reports a missing permission, in Kafka's words. A controller does not describe passwords.
+    with suppress(RefusedError, UnsupportedApiError):
         warn(*describe_lockouts(client, describe_passwords(client, [user]), is_deletion=not new))
     alter_passwords(client, user, new, [MECHANISMS[key] for key in deleted])
 

@@ -16,6 +16,7 @@ from client.consumer.fetch_buffer import MemoryBudget
 from client.errors import LoginRefusedError
 from client.settings import settings_of
 from client.users import NewPassword, alter_passwords, describe_passwords
+from commands.main import main
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID, BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.connections_call import ListConnections
@@ -41,8 +42,8 @@ PASSWORD = "secret"
 class Site:
     """A node with an open listener for its administrator, and one with logins."""
 
-    def __init__(self, node, port, users_port):
-        self.node = node
+    def __init__(self, node, port, users_port, controller_port):
+        self.node, self.controller = node, f"127.0.0.1:{controller_port}"
         self.address, self.for_users = f"127.0.0.1:{port}", f"127.0.0.1:{users_port}"
         self.commands = Commands(self.address)
 
@@ -75,7 +76,7 @@ def build_login(user, password=PASSWORD, mechanism="SCRAM-SHA-512"):
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    ports = free_ports(2)
+    ports = free_ports(3)
     with running_node(tmp_path_factory.mktemp("node"), secured(*ports)) as node:
         yield Site(node, *ports)
 
@@ -200,6 +201,15 @@ def test_each_change_of_a_password_names_the_applications(site, tmp_path, line, 
         done = site.commands.run(line.format(user=user, folder=tmp_path))
     assert f"An application of {user} {effect}: checkout (barnabas " in done.errors
     assert done.code == ("--dry-run" in line)
+
+
+def test_a_controller_changes_passwords_although_it_cannot_name_the_applications(site):
+    line = f"kafka-configs --bootstrap-controller {site.controller} --alter --user direct"
+    with site.connect() as client:
+        assert main(f"{line} --add-config SCRAM-SHA-512=[password=new]".split()) == 0
+        wait_until(lambda: describe_passwords(client, ["direct"]))
+        assert main(f"{line} --delete-config SCRAM-SHA-512".split()) == 0
+        wait_until(lambda: not describe_passwords(client, ["direct"]))
 
 
 def test_the_question_comes_after_the_warning_and_other_logins_cause_none(site):
