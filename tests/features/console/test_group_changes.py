@@ -56,6 +56,13 @@ def test_a_move_includes_the_partitions_without_a_commit(served, client, name):
     assert read_offsets(client, name) == [0, 0]
 
 
+def test_a_shift_in_one_topic_leaves_out_the_partitions_without_a_commit(served, client, name):
+    form = open_form(served.app, f"/group/offsets?id={name}&topic={name}&to=by&at=-1")
+    assert form.submit(check="", partition="1").page.status == 400
+    assert f"no offset in {name}-1 from which to count, so nothing is set there" in form.page.text
+    assert form.confirm().page.status == 303 and read_offsets(client, name) == [3]
+
+
 def test_a_move_sets_the_end_that_was_shown(served, client, name):
     form = open_form(served.app, f"/group/offsets?id={name}&to=end")
     Producer().write(client, name, [NewRecord(None, b"x", 0)])
