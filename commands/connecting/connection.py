@@ -28,6 +28,7 @@ def open_client(
     *,
     of_controllers: bool = False,
     pairs: Sequence[str] = (),
+    names_sudo_user: bool = True,
 ) -> Client:
     """Returns a client for the bootstrap `servers`.
 
@@ -36,7 +37,9 @@ def open_client(
     """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)
-    settings = with_sudo_user(settings_of(properties, settings or Settings()))
+    settings = settings_of(properties, settings or Settings())
+    if names_sudo_user:
+        settings = with_sudo_user(settings)
     return Client(parse_addresses(servers), settings, of_controllers=of_controllers, warn=_warn)
 
 

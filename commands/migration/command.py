@@ -112,10 +112,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _open_source(options: argparse.Namespace) -> Client:
-    """The source gets only its own credentials, never those of the destination."""
+    """The source gets only its own credentials, never those of the destination, nor the name behind `sudo`."""
     settings = Settings(client_id="barnabas-migrate", contact_timeout_s=CONTACT_TIMEOUT_S)
     try:
-        client = open_client(with_default_port(options.source), options.from_config, settings)
+        client = open_client(with_default_port(options.source), options.from_config, settings, names_sudo_user=False)
     except ClientError as error:
         raise build_source_error(options.source, error) from error
     warn = client.warn

@@ -11,6 +11,7 @@ from admin.migration import activity
 from client import groups
 from client.addresses import parse_addresses
 from client.client import Client
+from client.connection import Connection
 from client.errors import RefusedError
 from client.settings import Settings
 from client.share_consumer import ShareConsumer
@@ -94,6 +95,20 @@ def test_a_topic_moves_with_its_groups(old, new):
     found = read_details(new.bootstrap, "orders", 3)
     assert [each for each in found if each[4] not in added] == read_details(old.bootstrap, "orders", 3)
     assert len(found) == 237 and "copy-unfinished" not in commands.text("doctor")
+
+
+def test_only_the_destination_learns_who_runs_sudo(old, new, monkeypatch):
+    claims, negotiate = set(), Connection._negotiate_versions
+
+    def note_claim(connection, deadline):
+        claims.add((connection._socket.getpeername()[1], connection._claimed_name))
+        return negotiate(connection, deadline)
+
+    create_topic(old.bootstrap, "private", 1)
+    monkeypatch.setenv("SUDO_USER", "ann")
+    monkeypatch.setattr(Connection, "_negotiate_versions", note_claim)
+    migrate(old, new, "private --dry-run")
+    assert claims == {(old.port, ""), (new.port, "ann")}
 
 
 def test_the_cleaner_removes_the_markers_only_after_the_finish(old, new):

@@ -186,7 +186,7 @@ class RandomSource:
                 for producer in list(log.open):
                     log.end_transaction(producer, self.rng.random() < 0.5, self.now_ms())
 
-    def new_client(self, *_):
+    def new_client(self, *_, **__):
         return _SourceClient(self)
 
     # Responses.
