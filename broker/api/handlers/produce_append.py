@@ -9,7 +9,9 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
+from broker.api.handlers.context import RequestContext
 from broker.coordinator.transactions.transaction_verification import SupportedOperation
+from broker.network.server.outcome import CloseConnectionError
 from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import OffsetQueue
 from broker.replication.replica import ACKS_ALL, Replica
@@ -65,6 +67,18 @@ def has_transaction(records: Any) -> bool:
         and records[_ATTRIBUTES_LOW_BYTE] & _TRANSACTIONAL != 0
         and records[MAGIC_POSITION] == CURRENT_MAGIC
     )
+
+
+def close_on_error(response: ProduceResponse, context: RequestContext) -> None:
+    """Closes the connection if any partition has an error. With acks=0 there is no response that could report it."""
+    errors = {
+        f"{topic.name or topic.topic_id.hex()}-{each.index}": ErrorCode(each.error_code).name
+        for topic in response.responses
+        for each in topic.partition_responses
+        if each.error_code
+    }
+    if errors:
+        raise CloseConnectionError(f"produce of client {context.connection.client_id!r} with acks=0 failed: {errors}")
 
 
 class PartitionAppend:

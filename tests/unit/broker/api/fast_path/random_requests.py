@@ -80,7 +80,7 @@ class Requests:
 
     def produce(self) -> ProduceRequest:
         draw = self.random
-        request = ProduceRequest(acks=draw.choice((-1, -1, -1, 1)), timeout_ms=WAIT_MS)
+        request = ProduceRequest(acks=draw.choice((-1, -1, -1, 1, 0)), timeout_ms=WAIT_MS)
         names = ["usual", *REPLICATED] if self.is_tame else [*TOPICS, *REPLICATED]
         if is_transactional := draw.random() < 0.2:
             request.transactional_id = draw.choice((None, "other")) if self.seldom(0.1, 0.05) else TRANSACTIONAL_ID

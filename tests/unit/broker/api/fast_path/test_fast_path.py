@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from broker.api.dispatch import ServedApi
+from broker.api.handlers.context import NoResponse
 from protocol.errors import ErrorCode
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.produce import ProduceRequest
@@ -46,6 +47,7 @@ def count_short(twin: Twin, counts: Counter[str]) -> None:
             result = answer(data, context)
             counts[served.api.name] += result is not None
             counts["transactional"] += result is not None and TRANSACTIONAL_ID.encode() in bytes(data[:40])
+            counts["without a response"] += isinstance(result, NoResponse)
             return result
 
         served.handle_fast_path = handle_fast_path
@@ -109,6 +111,7 @@ async def test_the_fast_path_equals_the_general_path_on_random_requests(
     shutil.rmtree(tmp_path)  # A million requests would fill a disk.
     least = REQUESTS // (15 if generator.is_tame else 40)  # Otherwise the comparison would say little. Most have more.
     assert min(counts["produce"], counts["fetch"]) > least and counts["transactional"], counts
+    assert counts["without a response"], counts
     record_property("counts", {"requests": sent, **counts})
 
 

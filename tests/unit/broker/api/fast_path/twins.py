@@ -112,7 +112,9 @@ class Line:
     @property
     def is_answered(self) -> bool:
         data = self.answers.data
-        return self.answers.is_closed or len(data) >= 4 + int.from_bytes(data[:4] or b"\1", "big")
+        if self.answers.is_closed or (not data and self.connection.is_idle):  # With acks=0, no response comes.
+            return True
+        return len(data) >= 4 + int.from_bytes(data[:4] or b"\1", "big")
 
     async def settle(self) -> None:
         """Returns when the request is answered, or is waiting for records, followers or its timeout."""
@@ -129,15 +131,15 @@ class Twin:
         self._replicas = list(node.replicas)
         self._followed = [replica for replica in self._replicas if replica.state.followers]
 
-    async def ask(self, frame: bytes, *, refuses: bool = False) -> bytes:
-        """Returns the response, empty if the node disconnects. With `refuses`, a wait for followers ends in an
-        error."""
+    async def ask(self, frame: bytes, *, refuses: bool = False) -> bytes | None:
+        """Returns the response, empty if the node disconnects, or None if it stays silent. With `refuses`, a wait for
+        followers ends in an error."""
         await self._start(0, frame, refuses=refuses)
         if not self._lines[0].is_answered:
             self._end_waits()
         return await self._answer(0)
 
-    async def pass_through(self, waiting: bytes, produced: bytes) -> tuple[bytes, bytes, bool]:
+    async def pass_through(self, waiting: bytes, produced: bytes) -> tuple[bytes | None, bytes | None, bool]:
         """Produces while a fetch waits. Returns both answers, and whether the fetch had to wait until its time was
         up."""
         await self._start(1, waiting)
@@ -184,14 +186,14 @@ class Twin:
             fetch.expire()
         return bool(fetches)
 
-    async def _answer(self, index: int) -> bytes:
+    async def _answer(self, index: int) -> bytes | None:
         line = self._lines[index]
         while not line.is_answered:
             await asyncio.sleep(0)
         if line.answers.is_closed or line.connection.admission.state is THROTTLED:
             line.connection.connection_lost(None)
             self._lines[index] = Line(self.node)
-        return b"" if line.answers.is_closed else bytes(line.answers.data)
+        return b"" if line.answers.is_closed else bytes(line.answers.data) or None
 
     def files(self) -> Iterator[tuple[Any, int, bytes]]:
         """Yields the bytes of every segment."""
