@@ -123,6 +123,7 @@ def run(options: argparse.Namespace) -> int:
     from common.escaping import escape_lines
     from config.backup_secret import SECRET_KEY, SECRET_VARIABLE, secret_of
     from config.definition import ConfigError
+    from config.synced_writes import FLUSH_MESSAGES
     from restore.errors import RestoreError
     from restore.original_settings import find_lacking_settings
     from restore.plan import Mode
@@ -192,6 +193,8 @@ def run(options: argparse.Namespace) -> int:
         return FAILED
     # A dedicated controller has no logs to which these settings apply.
     lacking = find_lacking_settings(configs[0].original, result.header.known_settings if configs[0].is_broker else {})
+    if lacking.safer.keys() == {FLUSH_MESSAGES} and _syncs_by_default(options, configs[0]):
+        lacking = lacking._replace(safer={}, for_start={})
     if lacking.safer:
         warn(lacking.warning)
     if result.retention_risk:
@@ -221,6 +224,15 @@ def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
     from broker.process.processes import process_configs
 
     return [config for config, _ in process_configs(load, options.processes)]
+
+
+def _syncs_by_default(options: argparse.Namespace, config: NodeConfig) -> bool:
+    """Whether `serve` is sure to sync this node's writes without being asked."""
+    from config.synced_writes import CONTAINER_VARIABLES, keeps_kafka_default
+
+    # The image names a container's variables only for `serve`, so any of these may be one.
+    environ = {**os.environ, CONTAINER_VARIABLES: " ".join(os.environ)}
+    return options.config is None and not keeps_kafka_default(config.original, environ)
 
 
 def _has_default_address(options: argparse.Namespace, config: NodeConfig) -> bool:

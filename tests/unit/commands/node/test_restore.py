@@ -9,6 +9,7 @@ import pytest
 
 from commands.main import main
 from config.authorizer import STANDARD
+from storage.backup.points import BrokerSettings
 from tests.support.files_check import assert_sound
 from tests.support.node import running_node
 from tests.unit.restore.backups import CLUSTER_ID, START_MS, BackupBuilder, contents
@@ -78,6 +79,34 @@ def test_the_printed_command_ignores_acls_only_on_loopback(run, tmp_path, option
     *_, last_note, command = run("restore", url, "--data", tmp_path / "data", *options.split()).splitlines()
     assert command.endswith(f"barnabas serve --data {tmp_path}/data{ending.replace('URL', url)}")
     assert note in last_note
+
+
+@pytest.mark.parametrize(
+    ("options", "variables", "warns"),
+    [
+        ("", {}, False),
+        ("", {"KAFKA_METRICS_HOST": "127.0.0.1"}, False),
+        ("", {"KAFKA_NUM_PARTITIONS": "3"}, True),
+        ("--override log.flush.interval.ms=1000", {}, True),
+        ("--config server.properties", {}, True),
+    ],
+)
+def test_a_node_that_syncs_by_default_gets_no_warning_of_unsynced_writes(
+    tmp_path, capsys, monkeypatch, options, variables, warns
+):
+    backup = BackupBuilder()
+    backup.point(settings=(BrokerSettings(1, {"log.flush.interval.messages": "1"}),))
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "server.properties").write_text(
+        "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n"
+        "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\ncontroller.quorum.voters=1@127.0.0.1:9093\n"
+    )
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    assert main(["restore", saved(backup, tmp_path), "--read-only", "--data", "data", *options.split()]) == 0
+    output = capsys.readouterr()
+    assert ("It needs: log.flush.interval.messages=1" in output.err) == warns
+    assert ("--override log.flush.interval.messages=1" in output.out) == warns
 
 
 def test_all_nodes_of_serve_processes_are_restored_together(url, run, tmp_path):
