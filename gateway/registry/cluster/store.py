@@ -151,16 +151,16 @@ class Store:
                 with self._turn:
                     self.is_loaded = True
                     self._turn.notify_all()
-            if self.is_loaded:
-                self.problem = None
             try:
-                self._apply(self._topic.fetch(self.position.offset))
+                # Only a successful fetch shows that a problem is over, so that fetch must not wait for new records.
+                self._apply(self._topic.fetch(self.position.offset, may_wait=self.problem is None))
             except DecodeError as error:
                 raise ClientError(f"The topic is damaged at offset {self.position.offset}: {error}") from None
             except RefusedError as error:
                 if error.code == ErrorCode.OFFSET_OUT_OF_RANGE:
                     self._topic_id = None
                 raise
+            self.problem = None
 
     def _restart(self, topic_id: Uuid) -> None:
         if self.is_loaded:

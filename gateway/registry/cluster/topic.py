@@ -120,13 +120,14 @@ class SchemasTopic:
         """Returns the offset after the last committed record, retrying while the partition's leader changes."""
         return self._retry(self.offset)
 
-    def fetch(self, offset: int) -> Fetched:
-        """Fetches batches from an offset on, waiting a while if there are none. It does not retry."""
+    def fetch(self, offset: int, *, may_wait: bool) -> Fetched:
+        """Fetches batches from an offset on, without retrying. With `may_wait`, it waits a while if there are none."""
+        wait_ms = POLL_MS if may_wait else 0
 
         def attempt(leader: int, topic_id: Uuid) -> Fetched:
             part = FetchRequest.FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=PIECE_BYTES)
             wanted = FetchRequest.FetchTopic(topic=self._options.topic, topic_id=topic_id, partitions=[part])
-            request = FetchRequest(max_wait_ms=POLL_MS, min_bytes=1, max_bytes=PIECE_BYTES, topics=[wanted])
+            request = FetchRequest(max_wait_ms=wait_ms, min_bytes=1, max_bytes=PIECE_BYTES, topics=[wanted])
             response = self._client.ask(request, FetchResponse, leader, newest=_FETCH_BY_ID)
             check(response.error_code)
             (result,) = response.responses[0].partitions
