@@ -109,6 +109,7 @@ def test_a_changed_password_ends_a_login(node: Secured) -> None:
     assert not _is_accepted(logins, Password("dora", "old"))
 
 
+@pytest.mark.parametrize("served", ["barnabas"], indirect=True)  # Apache Kafka cannot list its connections.
 def test_an_unused_login_closes_its_connections(node: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
     def is_connected() -> bool:
         return any(each.user == "erin" for each in list_connections(node.admin).connections)
