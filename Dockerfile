@@ -2,7 +2,7 @@
 # debezium/kafka and wurstmeister/kafka: see docs/start/containers.md. Data is in /var/lib/barnabas/data, unless a setting or a
 # mount selects another directory. It runs unprivileged, also on a read-only root. Docker's Pythons are built with
 # profile-guided optimization, which saves a sixth of a node's CPU time.
-ARG PYTHON_IMAGE=python:3.11-slim-bookworm
+ARG PYTHON_IMAGE=python:3.14-slim-trixie
 
 FROM ${PYTHON_IMAGE} AS build
 # For the C extension in protocol/native. An image with Debian's Python also needs Debian's Python headers.

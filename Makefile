@@ -42,8 +42,8 @@ help:
 	@echo "tests/README.md lists the other targets."
 
 .venv/.created:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
-		|| { echo "Python 3.11 or later is needed; say which: make PYTHON=python3.12"; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' \
+		|| { echo "Python 3.14 or later is needed; say which: make PYTHON=python3.14"; exit 1; }
 	@$(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m venv .venv 2> /dev/null || { \
 		test "$$(id -u)" = 0 && command -v apt-get > /dev/null \
 		&& apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv > /dev/null \
@@ -96,7 +96,7 @@ check: setup
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(BIN)/mypy --platform darwin --python-version 3.14 --cache-dir .mypy_cache/darwin
+	$(BIN)/mypy --platform darwin --python-version 3.15 --cache-dir .mypy_cache/darwin
 	$(BIN)/lint-imports
 
 format: setup

@@ -74,7 +74,7 @@ services:
     <<: *image
     build:
       context: .
-      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
+      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.14-slim-trixie}"}
     command: [sh, /secrets.sh, /etc/kafka/secrets, app]
     environment:
       AUTHORITY: /var/lib/barnabas/data

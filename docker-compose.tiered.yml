@@ -49,7 +49,7 @@ services:
     <<: *image
     build:
       context: .
-      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
+      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.14-slim-trixie}"}
     # So that `up` fails if the S3 server refuses its volume.
     depends_on: {s3: {condition: service_healthy}}
     environment:

@@ -61,7 +61,7 @@ services:
     <<: *image
     build:
       context: .
-      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
+      args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.14-slim-trixie}"}
     command: [sleep, infinity]
     healthcheck: {test: [CMD, "true"]}
     environment:

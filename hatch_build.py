@@ -126,7 +126,7 @@ class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]
         if built is not None:
             build_data["force_include"][str(built)] = in_wheel
             build_data["pure_python"] = False
-            build_data["tag"] = f"cp311-abi3-{_platform()}"
+            build_data["tag"] = f"cp314-abi3-{_platform()}"
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         if self._built is not None:

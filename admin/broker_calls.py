@@ -7,7 +7,7 @@ Each broker knows only its own share of some facts, such as who is connected. A 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -19,14 +19,12 @@ from protocol.acls import Operation
 from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID, BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.serialization import to_msgpack
 
-T = TypeVar("T")
-
 TIMEOUT_S: Final = 5.0
 """How long a silent broker delays the replies of the others."""
 
 
 @dataclass(frozen=True)
-class BrokerReplies(Generic[T]):
+class BrokerReplies[T]:
     replies: dict[int, T]
     """The replies by broker id, in the order of the ids."""
     errors: dict[int, ClientError]
@@ -38,7 +36,7 @@ class BrokerReplies(Generic[T]):
         return [f"Broker {broker} {_describe_failure(error)}" for broker, error in self.errors.items()]
 
 
-def call_brokers(
+def call_brokers[T](
     client: Client, call: msgspec.Struct, reply_type: type[T], *, only: int | None = None
 ) -> BrokerReplies[T]:
     """Sends `call` to all registered brokers concurrently, including fenced ones, or `only` to one. Does not retry.

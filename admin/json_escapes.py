@@ -80,7 +80,7 @@ def _readable_nested(string: bytes, depth: int) -> bytes:
     try:
         inner = json.loads(string).encode()
         json.loads(inner)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return string
     # `dumps` escapes all characters beyond ASCII again, and the outer call leaves only the invisible ones escaped.
     return readable_json(json.dumps(readable_json(inner, depth).decode()).encode(), 1)

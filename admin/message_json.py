@@ -56,7 +56,7 @@ def _replace(plain: dict[str, Any], name: str, data: bytes, cls: type[Message]) 
         (version,) = struct.unpack_from(">h", data)
         version = min(version, cls.SPEC.versions.highest)
         plain[name] = message_as_dict(decode(cls, version, data, 2), version)
-    except (DecodeError, ValueError, struct.error):
+    except DecodeError, ValueError, struct.error:
         return  # not the consumer protocol after all: keep the bytes
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from client.topics import Partition
@@ -16,7 +16,7 @@ from protocol.extensions.replica_differences import ReplicaDifference
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
 
-Reports: TypeAlias = dict[TopicPartition, list[ReplicaDifference]]
+type Reports = dict[TopicPartition, list[ReplicaDifference]]
 """The brokers' reports of differing replicas, by partition.
 
 Each list is sorted by ascending offset. At equal offsets, the report that names the most brokers comes first.

@@ -12,7 +12,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from statistics import median_high
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -34,7 +34,7 @@ class Value(NamedTuple):
     """The brokers that have no data for part of the period that this value covers."""
 
 
-Series: TypeAlias = list[Value | None]
+type Series = list[Value | None]
 
 
 class _Step(NamedTuple):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import zlib
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError
@@ -34,7 +34,7 @@ CERTAIN_ODDS: Final = 1_000_000
 """The odds against keys being in librdkafka's partitions by chance, from which that partitioner counts as certain."""
 LIKELY_ODDS: Final = 1000
 
-Sample: TypeAlias = list[tuple[int, Record]]
+type Sample = list[tuple[int, Record]]
 """Records, each with the number of its partition."""
 
 

@@ -138,4 +138,6 @@ def format_report(rows: Mapping[str, ByServer], mean_title: str = "") -> str:
         means = [geometric_mean(column) for column in zip(*compared.values(), strict=True)]
         table.append([mean_title, *[""] * len(servers), *format_ratios(means)])
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    return "\n".join("  ".join((name.ljust(widths[0]), *map(str.rjust, cells, widths[1:]))) for name, *cells in table)
+    return "\n".join(
+        "  ".join((name.ljust(widths[0]), *map(str.rjust, cells, widths[1:], strict=False))) for name, *cells in table
+    )

@@ -11,15 +11,13 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
 from tests.support.kafka_peer import QUICK, kafka_libs, programs
 from tests.support.librdkafka import read_all
 from tests.support.waiting import wait_until
-
-T = TypeVar("T")
 
 INTERVAL_S = 0.005
 WARM_UP_S = 0.5
@@ -58,7 +56,7 @@ class StallClient(Protocol):
     def end(self) -> End: ...
 
 
-def until(condition: Callable[[], T], what: str) -> T:
+def until[T](condition: Callable[[], T], what: str) -> T:
     return wait_until(condition, what, DEADLINE_S)
 
 

@@ -9,14 +9,12 @@ import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from bench.results import commit, median_and_spread, server_title
 from bench.stall_rows import AnyRow
 from bench.stall_rows import rows as all_rows
 from tests.support.kafka_peer import VERSION
-
-R = TypeVar("R", bound=AnyRow)
 
 DATA = Path(__file__).with_name("stalls.json")
 PAGE = Path(__file__).with_name("STALLS.md")
@@ -55,7 +53,7 @@ class StallResults:
             for server in servers:
                 self._rows.get(row.name, {}).pop(server, None)
 
-    def next(self, rows: Sequence[R], server: str) -> R | None:
+    def next[R: AnyRow](self, rows: Sequence[R], server: str) -> R | None:
         """Picks, among those that still need repeats, the one with the fewest."""
         missing = [row for row in rows if len(self.of(row.name, server)) < row.repeats]
         return min(missing, key=lambda row: len(self.of(row.name, server)), default=None)

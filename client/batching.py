@@ -12,12 +12,10 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import copy_context
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from client.addresses import Address
 from protocol.schema import Message
-
-T = TypeVar("T")
 
 CALLS_MAX: Final = 256
 """The maximum number of function calls that a scheduler has in progress at a time. Further calls begin when others have
@@ -39,7 +37,7 @@ class Exchange:
     outcome: Message | Exception | None = None
 
 
-class Call(Generic[T]):
+class Call[T]:
     """A function call that runs on its own thread, and can be paused and resumed.
 
     The thread is a daemon thread, so a command can exit at once when the user interrupts it.
@@ -81,7 +79,7 @@ class Call(Generic[T]):
         return self._result
 
 
-def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
+def run_in_parallel[T](functions: Sequence[Callable[[], T]]) -> list[T]:
     """Runs the functions concurrently, and returns their results.
 
     If any function fails, this still waits for all of them. It then raises the error of the failed function that comes
@@ -97,7 +95,7 @@ def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
     return [call.result() for call in calls]
 
 
-def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
+def run_in_turn[T](functions: Sequence[Callable[[], T]]) -> Iterator[T]:
     """Runs the functions one after another on this thread, and stops at the first error.
 
     Returns an iterator over the results. An error is not raised by this call, but by the iterator, after it has yielded
@@ -134,7 +132,7 @@ class CallScheduler:
         self._running.wake_s = self._clock() + seconds
         self._running.pause()
 
-    def run(self, functions: Sequence[Callable[[], T]], send_all: Callable[[], None]) -> Iterator[T]:
+    def run[T](self, functions: Sequence[Callable[[], T]], send_all: Callable[[], None]) -> Iterator[T]:
         """Runs the functions concurrently, and returns an iterator of their results.
 
         The functions run in rounds, as the class describes. After each round, `send_all` is called to send the queued

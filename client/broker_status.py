@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 import msgspec
 
 from client.client import ANYONE, Client
@@ -12,10 +10,8 @@ from client.errors import ClientError, RefusedError, UnsupportedApiError, check
 from protocol.extensions.apply_status import APPLY_STATUS_KEY, ApplyStatus
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 
-T = TypeVar("T")
 
-
-def ask_status(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
+def ask_status[T](client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
     """Reads a Barnabas status entry from a broker with DescribeConfigs, and decodes it as `kind`.
 
     `broker` may be ANYONE if the status does not depend on which broker answers.
@@ -31,7 +27,7 @@ def build_status_request(broker: int, *keys: str) -> DescribeConfigsRequest:
     return DescribeConfigsRequest(resources=[resource])
 
 
-def read_status(response: DescribeConfigsResponse, broker: int, key: str, kind: type[T]) -> list[T]:
+def read_status[T](response: DescribeConfigsResponse, broker: int, key: str, kind: type[T]) -> list[T]:
     found = []
     for result in response.results:
         check(result.error_code, result.error_message, "describe-configs")
@@ -51,5 +47,5 @@ def describe_apply_status(client: Client, broker: int) -> ApplyStatus | None:
     """
     try:
         return next(iter(client.retry(lambda: ask_status(client, broker, APPLY_STATUS_KEY, ApplyStatus))), None)
-    except (RefusedError, UnsupportedApiError):
+    except RefusedError, UnsupportedApiError:
         return None  # A broker that knows the key refuses nobody.

@@ -18,7 +18,7 @@ import ssl
 import time
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from client.addresses import Address
 from client.batching import Exchange
@@ -44,9 +44,6 @@ from protocol.exchange import (
 from protocol.extensions.tags import Tag, set_tag
 from protocol.messages.api_versions import ApiVersionsResponse
 from protocol.schema import Message, UnsupportedVersionError
-
-T = TypeVar("T")
-A = TypeVar("A")
 
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
@@ -376,7 +373,7 @@ class Connection:
                 deadline.on_progress()
         return b"".join(pieces)
 
-    def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
+    def _transfer[A, T](self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
         """Calls `operation(argument)`, a socket send or receive, with the time left until `deadline` as its timeout.
 
         A large request on a slow network can take longer than the deadline allows, and should not fail while it makes

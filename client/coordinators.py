@@ -11,7 +11,6 @@ gets none. The check works only if the user may describe the internal topic.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from client.client import Client
 from client.errors import RefusedError, UnreachableError
@@ -19,15 +18,13 @@ from client.offsets import leaders
 from common.listing import some_of
 from protocol.ids import TopicPartition
 
-T = TypeVar("T")
-
 
 def offline_coordinators(client: Client, topic: str) -> list[str]:
     """Returns the names of the leaderless partitions of an internal topic."""
     return [str(partition) for partition, leader in sorted(_leaders(client, topic).items()) if leader is None]
 
 
-def list_completely(client: Client, topic: str, list_all: Callable[[], T]) -> T:
+def list_completely[T](client: Client, topic: str, list_all: Callable[[], T]) -> T:
     """Calls `list_all`, which lists groups or transactions, and makes sure that no coordinator was missed.
 
     `topic` is the coordinators' internal topic. Each of its partitions must have the same live leader before and after

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from copy import copy
 from functools import partial
 from itertools import groupby
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from client.addresses import Address
 from client.client import Client, Node
@@ -24,8 +24,6 @@ from protocol.ids import TopicPartition, by_topic
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from protocol.schema import Message
 from protocol.versioned import decode_versioned
-
-M = TypeVar("M", bound=Message)
 
 CONSUMER_GROUP_DESCRIBE: Final = 69
 CONSUMER: Final = "consumer"
@@ -503,7 +501,7 @@ def delete_offsets(client: Client, group: str, partitions: Sequence[TopicPartiti
     return client.retry(attempt)
 
 
-def _ask_coordinator(
+def _ask_coordinator[M: Message](
     client: Client, group: str, request: Message, response_type: type[M], newest: int | None = None
 ) -> M:
     return client.ask_at(client.coordinator(group).address, request, response_type, newest)

@@ -8,7 +8,7 @@ when to try again.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from client.client import Client, Node
 from client.errors import ClientError, RefusedError, check
@@ -18,8 +18,6 @@ from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
-
-R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
 """On a secured cluster, the number of failed coordinator lookups before `Membership.others` checks whether
@@ -156,7 +154,7 @@ class Membership:
             client.coordinator(options.group, is_new=client.is_secured).address, request, LeaveGroupResponse, oldest=3
         )
 
-    def _ask(
+    def _ask[R: (JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)](
         self, client: Client, request: JoinGroupRequest | SyncGroupRequest | HeartbeatRequest, response_type: type[R]
     ) -> R:
         group = self._options.group

@@ -34,7 +34,7 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
-    except (RefusedError, UnsupportedApiError):
+    except RefusedError, UnsupportedApiError:
         return None
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError, check
@@ -24,9 +24,9 @@ With this id, a follower also answers ListOffsets, and reports its log end offse
 """
 UNKNOWN: Final = -1
 
-Offsets: TypeAlias = dict[TopicPartition, int]
-EndOffset: TypeAlias = ListOffsetsResponse.ListOffsetsPartitionResponse
-EndOffsets: TypeAlias = dict[str, list[EndOffset]]
+type Offsets = dict[TopicPartition, int]
+EndOffset = ListOffsetsResponse.ListOffsetsPartitionResponse
+type EndOffsets = dict[str, list[EndOffset]]
 """A broker's ListOffsets results by topic. Each result has one partition's end offset or error code."""
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from client.client import Client
 from client.coordinators import offline_coordinators
@@ -24,7 +24,6 @@ from protocol.ids import TopicPartition
 if TYPE_CHECKING:
     from protocol.extensions.group_lag import GroupLag
 
-T = TypeVar("T")
 
 BROKER_TIMEOUT_S: Final = 5.0
 """How long a broker may take for one request before it counts as unavailable."""
@@ -118,10 +117,10 @@ class PartialReader:
             self._client.pause(PAUSE_S)
         return missing
 
-    def _ask_each(self, brokers: Iterable[int], request: Callable[[int], T | None]) -> list[T]:
+    def _ask_each[T](self, brokers: Iterable[int], request: Callable[[int], T | None]) -> list[T]:
         return [each for each in self._client.map(partial(self._ask, request=request), brokers) if each is not None]
 
-    def _ask(self, broker: int, request: Callable[[int], T]) -> T | None:
+    def _ask[T](self, broker: int, request: Callable[[int], T]) -> T | None:
         if broker in self.failed_brokers:
             return None
         try:

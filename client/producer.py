@@ -11,7 +11,7 @@ import random
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from client.client import Client
 from client.connection import Connection, InFlightRequest
@@ -79,7 +79,7 @@ class RecordMetadata(NamedTuple):
     timestamp: int
 
 
-Outcome: TypeAlias = RecordMetadata | ClientError
+type Outcome = RecordMetadata | ClientError
 
 
 class NoSuchPartitionError(ClientError):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from client.client import CONTROLLER, Client
 from client.errors import check
@@ -14,7 +14,7 @@ EXACT: Final = 0
 DEFAULT: Final = 1
 ANY: Final = 2
 
-Entity: TypeAlias = "Mapping[str, str | None]"
+type Entity = Mapping[str, str | None]
 """The entity that a quota applies to, as a map from entity type (user, client-id or ip) to name.
 
 A name of None means the default entity of that type.

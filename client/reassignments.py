@@ -46,7 +46,7 @@ def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignm
     """Returns the reassignments in progress, or an empty dict if the cluster lacks the API or denies the request."""
     try:
         return reassignments(client)
-    except (UnsupportedApiError, RefusedError):
+    except UnsupportedApiError, RefusedError:
         return {}
 
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from enum import IntEnum
 from itertools import groupby
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from uuid import uuid4
 
 from client.client import Client
@@ -28,8 +28,6 @@ from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 from protocol.schema import RecordBytes
 from protocol.wire import Buffer
-
-R = TypeVar("R", ShareFetchResponse, ShareAcknowledgeResponse)
 
 FETCH_BYTES: Final = 8 << 20
 PAUSE_S: Final = 0.1
@@ -253,7 +251,9 @@ class ShareConsumer:
                     raise RefusedError(each.error_code, each.error_message, "read", topic=name, group=self._group)
         return found
 
-    def _ask(self, broker: int, request: ShareFetchRequest | ShareAcknowledgeRequest, response_type: type[R]) -> R:
+    def _ask[R: (ShareFetchResponse, ShareAcknowledgeResponse)](
+        self, broker: int, request: ShareFetchRequest | ShareAcknowledgeRequest, response_type: type[R]
+    ) -> R:
         """Sends a request in this member's share session with `broker`. If the request fails, the session ends."""
         session = self._sessions.pop(broker, None)
         if session is None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeAlias
 
 from client import share_groups, streams_groups
 from client.client import Client
@@ -13,7 +12,7 @@ from protocol.errors import ErrorCode
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 
-Subscriptions: TypeAlias = dict[str, set[str] | None]
+type Subscriptions = dict[str, set[str] | None]
 
 
 def ask_subscriptions(client: Client, broker: int, types: Mapping[str, str]) -> Subscriptions:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
@@ -17,8 +17,6 @@ from protocol.extensions.unowned_partitions import UnownedPartitions
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 STATES_VERSION: Final = 4
-
-T = TypeVar("T")
 
 
 def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list[GroupLag]:
@@ -44,7 +42,7 @@ def ask_unowned_report(client: Client, broker: int, group: str | None = None) ->
     return _ask(client, broker, Tag.UNOWNED_PARTITIONS, LagQuery(group), list[UnownedPartitions])
 
 
-def _ask(client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list[T]]) -> Report[list[T]]:
+def _ask[T](client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list[T]]) -> Report[list[T]]:
     request = ListGroupsRequest(states_filter=["Dead"])  # The list itself is not needed.
     encode_tag(request, tag, query)
     try:

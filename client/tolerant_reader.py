@@ -8,15 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Generic, TypeVar, cast, get_args, get_origin
+from typing import Any, cast, get_args, get_origin
 
 import msgspec
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class Report(Generic[T]):
+class Report[T]:
     value: T
     unknown_rows: list[Any]
     """The rows that this release cannot decode, for example because they are of a new kind. Only a report that is a
@@ -29,7 +27,7 @@ class Report(Generic[T]):
     """
 
 
-def read_report(data: Any, kind: type[T]) -> Report[T]:
+def read_report[T](data: Any, kind: type[T]) -> Report[T]:
     """Converts a broker's report from decoded JSON or MessagePack to the type `kind`, and tolerates unknown parts.
 
     Fields that `kind` does not have are returned in `Report.unknown_fields`. If the report is a list, rows that do not

@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from client.client import CONTROLLER, Client, ClusterMetadata
 from client.errors import RefusedError, UnreachableError, UnsupportedApiError, check
@@ -21,7 +21,6 @@ from protocol.topic_names import topic_name_problem
 if TYPE_CHECKING:
     from protocol.messages.create_topics import CreateTopicsResponse
 
-M = TypeVar("M", bound=Message)
 
 CLUSTER_DEFAULT: Final = -1
 """Stands for the cluster's default number of partitions or replicas."""
@@ -81,7 +80,7 @@ class _Sender:
         self.client = client
         self.has_lost_response = False
 
-    def ask(self, request: Message, response_type: type[M], newest: int | None = None) -> M:
+    def ask[M: Message](self, request: Message, response_type: type[M], newest: int | None = None) -> M:
         try:
             return self.client.ask(request, response_type, CONTROLLER, newest=newest)
         except UnreachableError as error:

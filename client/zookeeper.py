@@ -50,7 +50,7 @@ def brokers_in(address: str, patience_s: float = PATIENCE_S, at_least: int = 1) 
             if len(found.addresses) >= at_least:
                 return found
             cause = f"it knows of {len(found.addresses)} brokers"
-        except (KazooTimeoutError, OSError):
+        except KazooTimeoutError, OSError:
             cause = "it does not answer"
         except (KazooException, ValueError, LookupError, TypeError) as error:
             raise ClientError(f"ZooKeeper at {address}: {str(error) or type(error).__name__}") from error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable, Sequence
-from typing import Final, NoReturn, TypeAlias
+from typing import Final, NoReturn
 
 from client.client import Client
 from client.settings import Settings
@@ -13,8 +13,8 @@ from commands.connecting.profiles import NO_PROFILE
 from commands.connecting.target import BOOTSTRAP, COMMAND_CONFIG, DEFAULT_BOOTSTRAP, PROFILE, Target, resolve_target
 from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode, warn
 
-Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
-Run: TypeAlias = "Callable[[argparse.Namespace], int]"
+type Actions = argparse._SubParsersAction[argparse.ArgumentParser]
+type Run = Callable[[argparse.Namespace], int]
 
 CONTACT_TIMEOUT_S: Final = 10.0
 """How long to try to reach the cluster. This is long enough for a node to start, and short enough that a mistyped

@@ -13,14 +13,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
 from commands.terminal.rows import warn
 from storage.remote.errors import StoreAccessError
-
-T = TypeVar("T")
 
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
 """The files that are used to test whether a user can read this program's code. There is one file each from the standard
@@ -64,7 +62,7 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     yield
 
 
-def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
+def run_as_owner[T](directories: Sequence[str], work: Callable[[], T]) -> T:
     """Runs `work` as the owner of `directories`, if this process is root. If the owner is denied access to a file, runs
     `work` again as root.
 

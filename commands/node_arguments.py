@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 import sys
 from pathlib import Path
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
-Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
+type Commands = argparse._SubParsersAction[argparse.ArgumentParser]
 """The return type of add_subparsers(), which has no public name."""
 
 START_ADVICE: Final = "Start it with"
@@ -61,7 +61,7 @@ def say_time_zone(option: str, time: TypedTime) -> None:
     try:
         typed = datetime.fromisoformat(time.text.strip())
         local = typed.astimezone()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return  # An age has no time zone.
     if typed.tzinfo is None:
         zone = f"{local.tzname()} (UTC{local:%z})"

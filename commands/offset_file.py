@@ -96,7 +96,7 @@ def _from_json(file: str, text: str) -> Iterator[Entry]:
     for number, found in enumerate(_objects(file, text), 1):
         try:
             entry = Entry(found.get("group"), TopicPartition(found["topic"], found["partition"]), found["offset"])
-        except (KeyError, AttributeError, TypeError):
+        except KeyError, AttributeError, TypeError:
             raise ClientError(f"{file}: object {number} has no topic, partition and offset") from None
         (topic, partition), offset = entry.partition, entry.offset
         if not isinstance(topic, str) or not isinstance(entry.group, str | None):
@@ -111,7 +111,7 @@ def _objects(file: str, text: str) -> Iterator[Any]:
     while found := _NEXT.match(text, at):
         try:
             value, at = decoder.raw_decode(text, found.end())
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             line = text.count("\n", 0, found.end()) + 1
             raise ClientError(f"{file}: line {line} has no JSON with topic, partition and offset") from None
         yield from value if isinstance(value, list) else [value]

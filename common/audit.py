@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -19,7 +19,7 @@ VALUE_CHARACTERS_MAX: Final = 2000
 CLAIM_BYTES_MAX: Final = 64
 _PLAIN: Final = re.compile(r"[\w.,:/@*+-]+", re.ASCII)
 
-Fields: TypeAlias = Sequence[tuple[str, object]]
+type Fields = Sequence[tuple[str, object]]
 
 
 def format_fields(fields: Fields) -> str:

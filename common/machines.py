@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import combinations
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-Machine: TypeAlias = str | int
+type Machine = str | int
 """Identifies a machine, normally by its host name.
 
 If a node is assumed to have a machine to itself, the node id identifies that machine.

@@ -108,7 +108,7 @@ def parse_timestamp(text: str) -> int:
         return max(round((time.time() - parse_duration(age)) * 1000), 0)
     try:
         return max(round(datetime.fromisoformat(text).timestamp() * 1000), 0)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ArgumentTypeError(
             f"{text!r} is not a time: write it as 2026-01-31, 2026-01-31T09:30, 2h for two hours ago, or @MILLISECONDS"
         ) from None

@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Final, TypeVar
-
-K = TypeVar("K")
-T = TypeVar("T")
+from typing import Final
 
 READS_AT_ONCE: Final = 16
 
 
-def read_ahead(read: Callable[[K], T], keys: Iterable[K], at_once: int = READS_AT_ONCE) -> Iterator[T]:
+def read_ahead[K, T](read: Callable[[K], T], keys: Iterable[K], at_once: int = READS_AT_ONCE) -> Iterator[T]:
     """Yields `read(key)` for each key in order, while up to `at_once` reads run on threads.
 
     Unlike `Executor.map`, it keeps at most `at_once` results in memory. After a read has raised an error to the caller,

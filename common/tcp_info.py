@@ -42,7 +42,7 @@ def read_tcp_info(sock: socket.socket | None) -> TcpInfo | None:
         return None
     try:
         data = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_FIELDS.size)
-    except (OSError, ValueError):  # uvloop raises the latter for a closed socket.
+    except OSError, ValueError:  # uvloop raises the latter for a closed socket.
         return None
     fields = TCP_INFO_FIELDS.unpack(data.ljust(TCP_INFO_FIELDS.size, b"\0"))
     smoothed_us, acked_bytes, round_trip_us, rate, busy_us, window_full_us, window_bytes = fields

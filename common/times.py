@@ -13,6 +13,6 @@ def time_text(milliseconds: int | None) -> str | None:
         return None
     try:
         when = datetime.fromtimestamp(milliseconds / 1000, UTC)
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return None
     return when.isoformat(timespec="milliseconds").replace("+00:00", "Z")

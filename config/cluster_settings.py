@@ -11,14 +11,14 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from config.broker_changes import merge_layers, usable_settings
 from config.checks import find_key
 from config.key_scopes import Scope, find_scope, find_table_name
 from config.safest_values import COMPARED_KEYS, find_differences, list_synonyms, read_value
 
-ClusterSettings: TypeAlias = Mapping[str, str | None]
+type ClusterSettings = Mapping[str, str | None]
 """One node's values of the settings that should be equal on all nodes, as text, by key.
 
 Keys that are not set are absent. A value is None if it is hidden because it may be a secret.

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from config.definition import ConfigValue, format_value
 
@@ -34,7 +34,7 @@ DELETING_KEYS: Final = (*RETENTION_KEYS, *SWITCHES)
 PAUSED: Final = "barnabas.retention.paused"
 """The broker setting that suspends retention for all topics. Removing it can delete records."""
 
-Values: TypeAlias = Mapping[str, ConfigValue]
+type Values = Mapping[str, ConfigValue]
 """A topic's effective settings, parsed or as texts. A value that is missing or None is unknown."""
 
 

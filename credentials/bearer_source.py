@@ -139,7 +139,7 @@ class BearerSource:
             body = text.split(".")[1]
             claims = json.loads(urlsafe_b64decode(body + "=" * (-len(body) % 4)))
             expires_ms = 1000 * float(claims["exp"])
-        except (IndexError, ValueError, TypeError, KeyError, RecursionError):
+        except IndexError, ValueError, TypeError, KeyError, RecursionError:
             if not self._is_from_file:
                 raise ValueError("the response is not a JSON Web Token with an expiry time") from None
             if not _TOKEN.fullmatch(text):

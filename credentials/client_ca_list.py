@@ -49,7 +49,7 @@ def _set_names(context: ssl.SSLContext, names: Iterable[bytes]) -> None:
         options, name_of = library.SSL_CTX_get_options, library.d2i_X509_NAME
         new_list, append = library.OPENSSL_sk_new_null, library.OPENSSL_sk_push
         set_list = library.SSL_CTX_set_client_CA_list
-    except (ImportError, AttributeError, OSError):
+    except ImportError, AttributeError, OSError:
         return
     options.restype, options.argtypes = c_uint64, [c_void_p]
     name_of.restype, name_of.argtypes = c_void_p, [c_void_p, POINTER(c_char_p), c_long]

@@ -16,7 +16,7 @@ def library() -> Any:
     """Imports and returns the optional `gssapi` package. Raises CredentialsError if it is not installed."""
     try:
         import gssapi
-    except (ImportError, OSError):
+    except ImportError, OSError:
         raise CredentialsError(f"GSSAPI needs the package gssapi: {install_command('gssapi')}") from None
     return gssapi
 

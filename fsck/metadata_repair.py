@@ -339,7 +339,7 @@ class _Planner:
         """
         try:
             _, version = decode_quorum_state(read_whole_file(self._files, f"{self._path}/{QUORUM_STATE}"))
-        except (DecodeError, OSError):
+        except DecodeError, OSError:
             return False
         return version > 0
 
@@ -444,7 +444,7 @@ class _Planner:
     def _bootstrap_levels(self) -> Sequence[tuple[str, int]]:
         try:
             return read_bootstrap(self._files, self._directory).levels()
-        except (DecodeError, OSError):
+        except DecodeError, OSError:
             return default_bootstrap().levels()
 
 
@@ -472,7 +472,7 @@ def _voters_in(files: ReadableFiles, path: str) -> frozenset[int]:
     """Returns the voter ids in the quorum-state file. The file lists them only under kraft.version 0."""
     try:
         state, _ = decode_quorum_state(read_whole_file(files, path))
-    except (DecodeError, OSError):
+    except DecodeError, OSError:
         return frozenset()
     return frozenset(voter.voter_id for voter in state.current_voters or ())
 
@@ -480,13 +480,13 @@ def _voters_in(files: ReadableFiles, path: str) -> frozenset[int]:
 def _topic_id(files: ReadableFiles, path: str) -> Uuid | None:
     try:
         return decode_partition_metadata(read_whole_file(files, f"{path}/{PARTITION_METADATA}"))
-    except (DecodeError, OSError):
+    except DecodeError, OSError:
         return None
 
 
 def _latest_epoch(files: ReadableFiles, path: str) -> int:
     try:
         entries = decode_leader_epochs(read_whole_file(files, f"{path}/{LEADER_EPOCH_CHECKPOINT}"))
-    except (DecodeError, OSError):
+    except DecodeError, OSError:
         return 0
     return max((each.epoch for each in entries), default=0)

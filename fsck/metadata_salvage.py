@@ -88,7 +88,7 @@ class SalvagedMetadata:
             for _ in snapshot.batches:
                 pass
             is_whole = isinstance(snapshot.control_records[-1].message, SnapshotFooterRecord)
-        except (SnapshotError, OSError):
+        except SnapshotError, OSError:
             is_whole = False
         if not is_whole:
             self.damaged_snapshots.append(snapshot_id)
@@ -205,7 +205,7 @@ class SalvagedMetadata:
         for record in records:
             try:
                 self._delta.replay(record)
-            except (KeyError, ValueError):
+            except KeyError, ValueError:
                 self.left_out += 1
             self._count += 1
         if self._count >= _RECORDS_AT_A_TIME:

@@ -3,7 +3,7 @@
 Called by the build hook (hatch_build.py) for wheels and editable installs, and by hand after a change to a C file:
 `python ops/build_native.py`. Without a compiler or Python's headers, nothing is built and an existing library is
 kept. If there is none, the pure Python version is used. The reason is printed and the installation continues. The
-library uses Python's limited API, so one build works with every Python from 3.11.
+library uses Python's limited API, so one build works with every Python from 3.14.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ def build_native(root: Path, target: Path | None = None) -> Path | None:
     compiler = shlex.split(chosen or sysconfig.get_config_var("CC") or "cc")
     if not chosen and shutil.which(compiler[0]) is None:
         compiler = ["cc"]  # The compiler that built Python may not be installed on this machine.
-    command = [*compiler, "-O2", "-fPIC", "-shared", "-pthread", "-fvisibility=hidden", "-Wall", "-Wextra"]
-    command.append("-Werror=implicit-function-declaration")  # The default in newer compilers.
+    command = [*compiler, "-std=gnu23", "-O2", "-fPIC", "-shared", "-pthread", "-fvisibility=hidden"]
+    command += ["-Wall", "-Wextra"]
     if sys.platform == "darwin":
         command += ["-undefined", "dynamic_lookup"]
     command += [f"-I{sysconfig.get_path('include')}", str(source), "-o", str(temporary)]

@@ -151,7 +151,7 @@ class ExchangeCodec:
         if self._has_tagged_header and frame.startswith(_PLAIN_HEADER.pack(correlation_id, 0)):
             try:
                 response: Message = self._decode(self._as_input(frame), _PLAIN_HEADER.size)[0]
-            except (struct.error, IndexError):
+            except struct.error, IndexError:
                 pass  # The general path names the error.
             else:
                 return response

@@ -71,7 +71,7 @@ def uuid_from_string(text: str) -> Uuid:
     try:
         raw = text.encode("ascii")
         uuid = urlsafe_b64decode(raw + b"=" * (-len(raw) % 4))
-    except (UnicodeEncodeError, binascii.Error):
+    except UnicodeEncodeError, binascii.Error:
         raise ValueError(f"{text!r} is not an id in URL-safe base64") from None
     if len(uuid) != 16:
         raise ValueError(f"{text!r} stands for {len(uuid)} bytes, an id has 16")

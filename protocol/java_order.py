@@ -7,14 +7,11 @@ output, for example a topic's settings, with earlier output.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from protocol.coordinator.partitioning import java_string_hash
 
-T = TypeVar("T")
 
-
-def hash_order(items: Iterable[T], name: Callable[[T], str | int], capacity: int = 16) -> list[T]:
+def hash_order[T](items: Iterable[T], name: Callable[[T], str | int], capacity: int = 16) -> list[T]:
     """Returns the items in the order in which a Java HashMap would iterate over them.
 
     `items` must be in insertion order, and `capacity` is the map's initial capacity. `name` is a function that returns

@@ -10,17 +10,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Sequence
-from typing import Any, ClassVar, Literal, NamedTuple, TypeAlias
+from typing import Any, ClassVar, Literal, NamedTuple
 
 import msgspec
 
 from protocol.fields import Versions
 from protocol.wire import Buffer
 
-RecordBytes: TypeAlias = Buffer | Sequence[Buffer] | None
+type RecordBytes = Buffer | Sequence[Buffer] | None
 """The value of a records field. Decoding gives a memoryview; for encoding, it may also be a sequence of buffers."""
 
-Kind: TypeAlias = Literal["request", "response", "header", "data", "metadata", "coordinator-key", "coordinator-value"]
+type Kind = Literal["request", "response", "header", "data", "metadata", "coordinator-key", "coordinator-value"]
 
 
 class EncodeError(ValueError):
@@ -110,14 +110,14 @@ class Message(msgspec.Struct, kw_only=True, gc=False):
     unknown_tagged_fields: dict[int, bytes] | None = None
 
 
-Encoder: TypeAlias = Callable[[Any, list[Buffer], list[int]], None]
+type Encoder = Callable[[Any, list[Buffer], list[int]], None]
 """A generated encoder, called as `encoder(message, parts, cuts)`.
 
 The encoder appends the encoded pieces to `parts`. These pieces are later copied into one buffer. If a piece should not
 be copied, the encoder appends that piece's index to `cuts`.
 """
 
-EncoderInSteps: TypeAlias = Callable[[Any, list[Buffer], list[int]], Iterator[None]]
+type EncoderInSteps = Callable[[Any, list[Buffer], list[int]], Iterator[None]]
 """An `Encoder` that is a generator and yields after each list element, so that a large message does not block the event
 loop.
 """
@@ -128,5 +128,5 @@ class Decoder(NamedTuple):
     wants_view: bool  # for data with records; other data decodes faster from bytes
 
 
-DecoderInSteps: TypeAlias = Callable[[Any, int], Generator[None, None, tuple[Any, int]]]
+type DecoderInSteps = Callable[[Any, int], Generator[None, None, tuple[Any, int]]]
 """A generated decoder that yields after each list element, and finally returns the message and its end position."""

@@ -23,7 +23,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Generator, Iterator
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from protocol.codec_runtime import UNCOPIED_BYTES_MIN
 from protocol.errors import DecodeError
@@ -115,8 +115,6 @@ __all__ = [
     "response",
     "table_of",
 ]
-
-M = TypeVar("M", bound=Message)
 
 
 JOINED_AT_ONCE: Final = 1000
@@ -243,7 +241,7 @@ def join_parts(parts: list[Buffer], cuts: list[int]) -> list[Buffer]:
     return joined
 
 
-def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact: bool = False) -> M:
+def decode[M: Message](cls: type[M], version: int, data: Buffer, position: int = 0, *, exact: bool = False) -> M:
     """Decodes the message at `position`.
 
     By default, trailing bytes are ignored, as Kafka does for requests and responses. With `exact`, they raise
@@ -255,7 +253,7 @@ def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact
     return message
 
 
-def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tuple[M, int]:
+def decode_prefix[M: Message](cls: type[M], version: int, data: Buffer, position: int) -> tuple[M, int]:
     """Decodes the message that begins at `position`, and returns the message and the position of its end."""
     function, wants_view = decoder_of(cls, version)
     if wants_view:
@@ -265,7 +263,7 @@ def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tu
         data = bytes(data)
     try:
         decoded: tuple[M, int] = function(data, position)
-    except (struct.error, IndexError):
+    except struct.error, IndexError:
         raise DecodeError(f"the data ends inside a {cls.__name__} of version {version}") from None
     return decoded
 
@@ -293,7 +291,9 @@ def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iter
     parts.append(b"".join(pieces))
 
 
-def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0) -> Generator[None, None, M]:
+def decode_in_steps[M: Message](
+    cls: type[M], version: int, data: Buffer, position: int = 0
+) -> Generator[None, None, M]:
     """Decodes the message at `position` in short steps, so that the caller can let the event loop run in between.
 
     This is a generator, and its return value is the message. For a large message, it yields after each array element.
@@ -313,6 +313,6 @@ def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0)
         decoder = _decoders_in_steps[cls, version] = compile_decoder_in_steps(cls, version)
     try:
         message, _ = yield from decoder(data, position)
-    except (struct.error, IndexError):
+    except struct.error, IndexError:
         raise DecodeError(f"the data ends inside a {cls.__name__} of version {version}") from None
     return message

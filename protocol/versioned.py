@@ -7,21 +7,19 @@ values of transaction markers, and producer snapshots.
 from __future__ import annotations
 
 import struct
-from typing import Final, TypeVar
+from typing import Final
 
 from protocol.errors import DecodeError
 from protocol.schema import Buffer, Message, decode, encode
 
 _INT16: Final = struct.Struct(">h")
 
-M = TypeVar("M", bound=Message)
-
 
 def encode_versioned(message: Message, version: int) -> bytes:
     return _INT16.pack(version) + encode(message, version)
 
 
-def decode_versioned(cls: type[M], data: Buffer, *, allow_newer: bool = False) -> tuple[M, int]:
+def decode_versioned[M: Message](cls: type[M], data: Buffer, *, allow_newer: bool = False) -> tuple[M, int]:
     """Decodes a message that has an int16 version prefix. Returns (message, version).
 
     With `allow_newer`, an unknown higher version is decoded as the highest known version, and trailing bytes are

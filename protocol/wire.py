@@ -7,11 +7,11 @@ signed ones (fields of records) are zig-zag encoded first. Kafka's counterpart i
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 
 from protocol.errors import DecodeError
 
-Buffer: TypeAlias = bytes | bytearray | memoryview
+type Buffer = bytes | bytearray | memoryview
 
 SMALL_VARINTS: Final = tuple(bytes([value]) for value in range(128))
 

@@ -8,7 +8,7 @@ completion, and until then Raft does not count the records as stored.
 
 from __future__ import annotations
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 
@@ -206,7 +206,7 @@ class ShutdownRequested(msgspec.Struct, frozen=True):
     timeout_ms: float
 
 
-Event: TypeAlias = (
+type Event = (
     TimePassed
     | RequestArrived
     | ResponseArrived
@@ -371,7 +371,7 @@ class CompleteShutdown(msgspec.Struct, frozen=True):
     timed_out: bool
 
 
-Effect: TypeAlias = (
+type Effect = (
     PersistElection
     | AppendAsLeader
     | AppendAsFollower

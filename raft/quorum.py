@@ -24,7 +24,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -80,7 +80,7 @@ from raft.voters import Address, Endpoints, Membership, Node, ReplicaKey
 
 logger = logging.getLogger(__name__)
 
-State: TypeAlias = Unattached | Prospective | Candidate | Leader | Follower | Resigned
+type State = Unattached | Prospective | Candidate | Leader | Follower | Resigned
 
 # The allowed state transitions. A transition to the same state changes its data (a vote, endpoints, an epoch).
 TRANSITIONS: Final[dict[type[State], frozenset[type[State]]]] = {

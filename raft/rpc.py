@@ -8,7 +8,7 @@ RaftUtil.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from protocol.errors import ErrorCode
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
@@ -29,8 +29,6 @@ from raft.voters import Address, Endpoints, ReplicaKey, VoterNode
 TOPIC = METADATA_TOPIC_PARTITION.topic
 PARTITION = METADATA_TOPIC_PARTITION.partition
 
-E = TypeVar("E")
-
 
 class Leadership(NamedTuple):
     """What a Raft response says about the leader: the leader's id (-1 if unknown), the epoch, and the leader's address
@@ -41,7 +39,7 @@ class Leadership(NamedTuple):
     epoch: int
     address: Address | None
 
-    def node_endpoints(self, make: Callable[..., E], version: int, since: int) -> list[E]:
+    def node_endpoints[E](self, make: Callable[..., E], version: int, since: int) -> list[E]:
         if version < since or self.address is None or self.leader_id < 0:
             return []
         return [make(node_id=self.leader_id, host=self.address.host, port=self.address.port)]
@@ -52,7 +50,7 @@ def endpoints_of(listeners: Iterable[object]) -> Endpoints:
     return Endpoints({item.name: Address(item.host, item.port) for item in listeners})  # type: ignore[attr-defined]
 
 
-def listeners_of(make: Callable[..., E], endpoints: Endpoints) -> list[E]:
+def listeners_of[E](make: Callable[..., E], endpoints: Endpoints) -> list[E]:
     return [make(name=name, host=address.host, port=address.port) for name, address in endpoints.items()]
 
 

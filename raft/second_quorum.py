@@ -12,7 +12,7 @@ no stored state, and so works across restarts.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from protocol.errors import DecodeError, ErrorCode
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
@@ -29,9 +29,7 @@ if TYPE_CHECKING:
     from raft.quorum import Quorum
 
 
-_Request: TypeAlias = (
-    VoteRequest | BeginQuorumEpochRequest | EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest
-)
+_Request = VoteRequest | BeginQuorumEpochRequest | EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest
 _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
     VoteRequest: VoteResponse,
     EndQuorumEpochRequest: EndQuorumEpochResponse,

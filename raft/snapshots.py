@@ -226,7 +226,7 @@ def read_last_contained_timestamp(raw: RawSnapshotReader) -> int:
     head = raw.read(0, READ_SIZE_BYTES)
     try:
         batch = next(iter_batches(memoryview(head), partial_tail=True))
-    except (StopIteration, DecodeError):
+    except StopIteration, DecodeError:
         raise SnapshotError(f"{file_name(raw.snapshot_id)} does not begin with a batch") from None
     records = _control_records(raw.snapshot_id, batch) if batch.is_control else []
     return _header(raw.snapshot_id, records).last_contained_log_timestamp

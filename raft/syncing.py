@@ -12,19 +12,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from raft.events import LogSynced
 from raft.log import ReplicatedLog
-
-T = TypeVar("T")
 
 IDLE_SYNC_S = 5.0
 """How long metadata records may stay unsynced if no request is waiting for them."""
 
 
 class Executor(Protocol):
-    def run(self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]: ...
+    def run[T](self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]: ...
 
     def lane(self, name: str) -> Executor: ...
 

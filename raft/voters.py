@@ -13,11 +13,9 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from protocol.ids import ZERO_UUID, Uuid, uuid_to_string
-
-T = TypeVar("T")
 
 # The offset of voters that came from the bootstrap snapshot 0-0: before the first record.
 BOOTSTRAP_OFFSET = -1
@@ -203,7 +201,7 @@ class VoterSet:
 NO_VOTERS = VoterSet()
 
 
-class LogHistory(Generic[T]):
+class LogHistory[T]:
     """The successive values of the voter set or of kraft.version, each with the log offset at which it was set.
 
     When the log is truncated at its start or its end, this history is truncated in the same way.

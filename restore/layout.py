@@ -8,15 +8,13 @@ after another with few requests, and each byte is written only once.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from protocol.ids import TopicIdPartition
 from protocol.records.batch import iter_batches
 from protocol.wire import Buffer
 from storage.backup.points import PartitionBackup, Range
 from storage.offset_index import RELATIVE_OFFSET_MAX
-
-T = TypeVar("T")
 
 READ_BYTES_MAX: Final = 8 << 20
 SKIPPED_BYTES_MAX: Final = 256 << 10
@@ -59,7 +57,7 @@ class LogLayout(NamedTuple):
         return sum(each.size for segment in self.segments for each in segment.ranges)
 
 
-class Read(NamedTuple, Generic[T]):
+class Read[T](NamedTuple):
     """One read request to the object store. It covers one or more backed-up ranges of batches in the same object.
 
     `ranges` pairs each range with a value from the caller. That value identifies the destination of the range's bytes.
@@ -98,7 +96,7 @@ def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int,
     return LogLayout(name, backup.log_start_offset, backup.end_offset, segments)
 
 
-def plan_reads(ranges: Iterable[tuple[Range, T]]) -> Iterator[Read[T]]:
+def plan_reads[T](ranges: Iterable[tuple[Range, T]]) -> Iterator[Read[T]]:
     """Yields the read requests to the object store for these backed-up ranges of batches. Ranges that lie close
     together in one object share a request.
     """
@@ -120,7 +118,7 @@ def _fits(first: Range, last: Range, following: Range) -> bool:
     )
 
 
-def _read_of(ranges: Sequence[tuple[Range, T]]) -> Read[T]:
+def _read_of[T](ranges: Sequence[tuple[Range, T]]) -> Read[T]:
     first, end = ranges[0][0], max(each.position + each.size for each, _ in ranges)
     return Read(first.key, first.position, end - first.position, ranges)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 from msgspec.structs import asdict
@@ -18,8 +18,6 @@ from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError, decode_point_as
 from storage.backup.points import PartitionBackup, PartitionKey, Point, point_key
 from storage.backup.state import BackupState, replay
-
-T = TypeVar("T")
 
 DECODED_BYTES_MAX: Final = 1 << 20
 """The encoded size in bytes at which a set of partitions is large enough to be decoded.
@@ -32,7 +30,7 @@ even if it exceeds this size.
 class MapFunction(Protocol):
     """A function like `map`, but it may compute the next few results in advance, on other threads."""
 
-    def __call__(self, function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]: ...
+    def __call__[T](self, function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]: ...
 
 
 class _PointWithRawPartitions(Point, frozen=True, kw_only=True):
@@ -58,7 +56,7 @@ class EncodedPoint:
         keys = (self._decode(each, _Key) for each in point.partitions)
         self.encoded = {(key.topic_id, key.partition): raw for key, raw in zip(keys, point.partitions, strict=True)}
 
-    def _decode(self, raw: msgspec.Raw, value_type: type[T]) -> T:
+    def _decode[T](self, raw: msgspec.Raw, value_type: type[T]) -> T:
         try:
             return msgspec.msgpack.decode(raw, type=value_type)
         except msgspec.DecodeError as error:

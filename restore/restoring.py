@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from broker.backup.jobs import claim_empty_store
 from broker.environment.environment import Random
@@ -41,7 +41,7 @@ from storage.remote.errors import StoreError
 from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
 
-ShowProgress: TypeAlias = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
+type ShowProgress = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
 """A function that opens the progress display for one step of a restore, given the step's name and size in bytes.
 
 It returns a context manager, which yields a callback. Call the callback with the number of bytes done since the

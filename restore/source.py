@@ -6,7 +6,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import TypeVar
 
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
@@ -23,8 +22,6 @@ from storage.backup.encoding import BackupFormatError
 from storage.backup.points import PartitionBackup, PointHeader, Range
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, PartlyCorruptError
 from storage.remote.object_store import ObjectStore
-
-T = TypeVar("T")
 
 
 class BackupPoint:
@@ -60,7 +57,7 @@ class BackupPoint:
         wanted = self.names() if names is None else list(names)
         return zip(wanted, self.run.partitions((each.topic_id, each.partition) for each in wanted), strict=True)
 
-    def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
+    def read[T](self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
         """Runs read requests against the object store, and yields one list for each request.
 
         A request covers one or more backed-up ranges of batches. The caller attaches a destination of type `T` to each
@@ -90,7 +87,7 @@ def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses)
         losses.report(name.topic_partition, Damage(gap.start_offset, gap.end_offset, reason), backup.start_offset)
 
 
-def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
+def read_ranges[T](store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
     """Runs one read request against the object store, and checks the data.
 
     A request covers one or more backed-up ranges of batches. The caller attaches a destination of type `T` to each

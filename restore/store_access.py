@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from config.backup_secret import BackupSecret
 from protocol.wire import Buffer
@@ -21,14 +21,12 @@ from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectInfo, ObjectStore
 from storage.remote.opening import open_store
 
-T = TypeVar("T")
-
 CONCURRENT_REQUESTS: Final = 8
 RETRY_PAUSES_S: Final = (0.2, 1.0, 3.0)
 _M_MMAP_THRESHOLD: Final = -3
 
 
-def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]:
+def concurrent_map[T](function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]:
     """Like `map`, but computes the next few results in advance, on threads.
 
     Only a few items are in progress at a time, so memory use does not grow with the number of items.
@@ -99,7 +97,7 @@ class RetryingStore:
     def copy(self, source: str, target: str) -> None:
         self._retry(lambda: self._store.copy(source, target))
 
-    def _retry(self, request: Callable[[], T]) -> T:
+    def _retry[T](self, request: Callable[[], T]) -> T:
         for pause_s in RETRY_PAUSES_S:
             try:
                 return request()

@@ -28,7 +28,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from broker.environment.errors import StartupError
 from config.node_config import NodeConfig
@@ -57,7 +57,7 @@ from storage.remote.segment_jobs import FetchIndexes
 from storage.remote.segment_metadata import RemoteSegment, decode_event
 from storage.segment import file_name
 
-OpenStore: TypeAlias = Callable[[StoreLocation, Files], ObjectStore]
+type OpenStore = Callable[[StoreLocation, Files], ObjectStore]
 
 _WRITE_BYTES: Final = 1 << 20
 

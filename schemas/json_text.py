@@ -111,7 +111,7 @@ def load(text: str, fraction: Callable[[str], Number], non_finite: bool = False)
         ) from None
     except InvalidSchemaError:
         raise
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise InvalidSchemaError("The schema has a number with too many digits.") from None
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from schemas.errors import MismatchError, shown
 
@@ -32,9 +32,8 @@ CONTAINER_PARTS = 4
 CHARACTERS_PER_PART = 32
 _TOO_MANY_PARTS = f"The value has more than the limit of {MAX_VALUE_PARTS:,} parts."
 
-T = TypeVar("T")
 # A recursive function as a generator: it yields each call of its own kind and is sent the result. `finish` runs it.
-Walk: TypeAlias = Generator[Any, Any, T]
+type Walk[T] = Generator[Any, Any, T]
 
 
 class LimitExceededError(Exception):
@@ -111,7 +110,7 @@ def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
         raise error(describe_limit_error(over)) from None
 
 
-def finish(walk: Walk[T]) -> T:
+def finish[T](walk: Walk[T]) -> T:
     """Runs a recursive computation, and returns its result. Each recursive call is written as a generator (`Walk`).
 
     This function uses an explicit stack, to avoid Python's recursion limit. Even a schema without deep nesting can

@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar, NamedTuple, Self, TypeAlias
+from typing import Any, ClassVar, NamedTuple, Self
 
 from schemas import json_values
 from schemas.errors import InvalidSchemaError, InvalidValueError
@@ -19,7 +19,7 @@ from schemas.limits import (
     translate_limit_errors,
 )
 
-References: TypeAlias = Sequence[tuple[str, "Schema"]]
+type References = Sequence[tuple[str, Schema]]
 """A schema's direct references, as (name, schema) pairs.
 
 The same name may occur twice, because a registration request may repeat it.

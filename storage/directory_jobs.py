@@ -10,7 +10,7 @@ import logging
 import posixpath
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, StorageError
@@ -29,8 +29,6 @@ from storage.manifest import LogManifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.rewrite import AFTER_FAILED_SYNC
 from storage.segment import LOG
-
-T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
@@ -125,7 +123,7 @@ class LogDirectory:
         is_listed = needs_manifest and log.directory == self.file(log_name(name))
         self._note(self.manifests, name, _manifest_of(log, 0 if is_implied else start_offset) if is_listed else None)
 
-    def _note(self, offsets: dict[TopicPartition, T], name: TopicPartition, offset: T | None) -> None:
+    def _note[T](self, offsets: dict[TopicPartition, T], name: TopicPartition, offset: T | None) -> None:
         if offsets.get(name) != offset:
             self.changes += 1
             if offset is None:

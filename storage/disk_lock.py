@@ -7,7 +7,7 @@ import fcntl
 import os
 import sys
 from struct import Struct
-from typing import ClassVar, Final, TypeAlias
+from typing import ClassVar, Final
 
 from storage.ownership import open_file
 
@@ -15,7 +15,7 @@ from storage.ownership import open_file
 _FLOCK: Final = Struct("qqihh") if sys.platform == "darwin" else Struct("hhqqi0q")
 _PROCESS_AT, _TYPE_AT = (2, 3) if sys.platform == "darwin" else (4, 0)
 
-_Identity: TypeAlias = tuple[int, int] | None
+type _Identity = tuple[int, int] | None
 """A file's device and inode, or None if the file does not exist.
 
 Paths cannot identify a file, because links give a file several paths, and most Macs ignore letter case.

@@ -17,13 +17,11 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
 from threading import get_ident
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from protocol.extensions.node_health import DiskHealth
 from protocol.wire import Buffer
 from storage.files import DiskFile, File, Files
-
-T = TypeVar("T")
 
 SYNCS_KEPT: Final = 15
 SYNCS_MIN: Final = 3
@@ -54,7 +52,7 @@ class DiskTimer:
         such a sync finishes.
         """
 
-    def time_write(self, write: Callable[[], T]) -> T:
+    def time_write[T](self, write: Callable[[], T]) -> T:
         """Runs `write`, and records its start time so that a write that hangs can be noticed.
 
         `write` may make several syncs, which are timed too. Each sync resets the start time. So a job with many quick

@@ -27,7 +27,6 @@ import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TypeVar
 
 from protocol.errors import StorageError
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, encode_leader_epochs
@@ -40,8 +39,6 @@ from storage.producer_snapshot import ProducerSnapshots
 from storage.readable_log import floor_of
 from storage.rewrite import RewrittenData
 from storage.segment import TRANSACTION_INDEX, Segment
-
-T = TypeVar("T")
 
 
 class FlushJob:
@@ -373,7 +370,7 @@ def _sync_batches(segment: Segment) -> None:
     segment.file().sync()
 
 
-def _unless_gone(step: Callable[[T], None], argument: T) -> None:
+def _unless_gone[T](step: Callable[[T], None], argument: T) -> None:
     """Calls `step`, ignoring FileNotFoundError: a file or log that was deleted after the job was created needs no
     sync.
     """

@@ -64,7 +64,7 @@ def _unique_mount_id(path: str) -> str | None:
         import ctypes  # Most nodes never need it.
 
         statx = ctypes.CDLL(None).statx
-    except (ImportError, AttributeError, OSError):
+    except ImportError, AttributeError, OSError:
         return None
     result = ctypes.create_string_buffer(_STATX.size)
     if statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_MNT_ID_UNIQUE, result):

@@ -68,7 +68,7 @@ class OffsetIndex:
                 f"invalid entry {offsets[-1]} -> {positions[-1]} for a segment of {log_bytes} bytes"
             )
         for values in (offsets, positions):
-            if any(map(operator.ge, values, values[1:])):
+            if any(map(operator.ge, values, values[1:], strict=False)):
                 raise CorruptIndexError("the entries are out of order")
 
     def encode(self) -> bytes:

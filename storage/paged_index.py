@@ -24,7 +24,7 @@ from __future__ import annotations
 import weakref
 from bisect import bisect_right
 from contextlib import suppress
-from typing import ClassVar, Final, Generic, NamedTuple, Protocol, Self, TypeVar
+from typing import ClassVar, Final, NamedTuple, Protocol, Self
 
 from storage.failures import UNREADABLE
 from storage.files import File, Files
@@ -48,8 +48,6 @@ A lookup may need the last two entries that do not exceed the wanted offset or t
 those entries may lie on the previous page.
 """
 
-Entries = TypeVar("Entries", OffsetIndex, TimeIndex)
-
 
 class IndexedSegment(Protocol):
     files: Files
@@ -62,14 +60,14 @@ class IndexedSegment(Protocol):
     def open_file(self, suffix: str) -> File: ...
 
 
-class _Part(NamedTuple, Generic[Entries]):
+class _Part[Entries: (OffsetIndex, TimeIndex)](NamedTuple):
     """Some consecutive index entries. `start` is the entry number of the first one, counted in the whole index."""
 
     start: int
     entries: Entries
 
 
-class PagedIndex(Generic[Entries]):
+class PagedIndex[Entries: (OffsetIndex, TimeIndex)]:
     __slots__ = ("_page", "_removed_file", "_segment_reference", "_tail_part", "_written", "is_damaged", "tail")
 
     SUFFIX: ClassVar[str]
@@ -173,7 +171,7 @@ class PagedIndex(Generic[Entries]):
                 return page
         try:
             return self._search_file(self._open_for_search(wait), column, key, wait)
-        except (CorruptIndexError, FileNotFoundError):
+        except CorruptIndexError, FileNotFoundError:
             self._note_damage(wait)
         return _Part(0, self.tail.part(0, 0))
 

@@ -144,7 +144,7 @@ class ProducerSnapshots:
             return None
         try:
             return latest, self.read(latest)
-        except (DecodeError, OSError):
+        except DecodeError, OSError:
             return None
 
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:

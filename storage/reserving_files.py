@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from protocol.ids import METADATA_TOPIC_NAME
 from protocol.wire import Buffer
@@ -23,8 +23,6 @@ from storage.disk_space import DiskSpace
 from storage.failures import DISK_FULL
 from storage.files import File, Files
 from storage.segment import CLEANED, LOG
-
-T = TypeVar("T")
 
 _METADATA_LOG: Final = f"{METADATA_TOPIC_NAME}-0/"
 _STEP_BYTES: Final = 16 << 10
@@ -67,7 +65,7 @@ class _ReservingFiles:
     def write_atomically(self, path: str, data: Buffer, *, sync_directory: bool = True) -> None:
         self.retry(path, len(data), partial(self._files.write_atomically, path, data, sync_directory=sync_directory))
 
-    def retry(self, path: str, size: int, write: Callable[[], T], *, is_essential: bool = False) -> T:
+    def retry[T](self, path: str, size: int, write: Callable[[], T], *, is_essential: bool = False) -> T:
         """Calls `write`, which writes `size` bytes and must be repeatable.
 
         While the disk is full, this releases some of the log directory's reserved space, and tries again.

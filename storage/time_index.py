@@ -58,9 +58,9 @@ class TimeIndex:
         timestamps, offsets = self.timestamps, self.relative_offsets
         if not timestamps:
             return
-        if timestamps[0] < 0 or offsets[0] < 0 or any(map(operator.ge, timestamps, timestamps[1:])):
+        if timestamps[0] < 0 or offsets[0] < 0 or any(map(operator.ge, timestamps, timestamps[1:], strict=False)):
             raise CorruptIndexError("the timestamps are out of order")
-        if any(map(operator.gt, offsets, offsets[1:])):
+        if any(map(operator.gt, offsets, offsets[1:], strict=False)):
             raise CorruptIndexError("the offsets are out of order")
 
     def encode(self) -> bytes:

@@ -15,6 +15,7 @@ permissions:
   contents: read
 
 env:
+  CC: gcc-14 # The default compiler of Ubuntu 24.04 is too old for C23.
   RELEASE_REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
 
 jobs:
@@ -35,7 +36,7 @@ jobs:
           fetch-depth: 0 # `make release` looks for the commits on which the shards have passed.
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: azure/setup-helm@v5
       - uses: mamba-org/setup-micromamba@v3
       - run: make release TAG="$TAG"
@@ -59,7 +60,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: make site
       - if: inputs.tag
         uses: actions/upload-pages-artifact@v5

@@ -17,7 +17,7 @@ jobs:
     # .ci/run installs Debian's packages as root. Tests mount small disks and create network namespaces, and wait for
     # orphaned processes to be reaped.
     container:
-      image: python:3.11-bookworm
+      image: python:3.14-trixie
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -40,3 +40,5 @@ jobs:
           python-version: "3.x"
           check-latest: true
       - run: make test
+        env:
+          CC: gcc-14 # The default compiler of Ubuntu 24.04 is too old for C23.

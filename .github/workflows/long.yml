@@ -39,7 +39,7 @@ jobs:
     # The container is that of linux.yml. Kubernetes starts containers inside it, so it also needs the host's cgroups,
     # and a temporary folder that is not on overlayfs.
     container:
-      image: python:3.11-bookworm
+      image: python:3.14-trixie
       options: --privileged --init ${{ matrix.shard == 'kubernetes' && '--cgroupns host --volume /tmp' || '' }}
     steps:
       - uses: actions/checkout@v5
@@ -66,8 +66,9 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v3
       - run: make long SHARDS="$SHARD"
         env:
+          CC: gcc-14 # The default compiler of Ubuntu 24.04 is too old for C23.
           SHARD: ${{ matrix.shard }}

@@ -19,9 +19,9 @@ jobs:
       matrix:
         # Apple silicon with both ends of what is supported, and Intel.
         include:
-          - {machine: macos-15, python: "3.11"}
           - {machine: macos-15, python: "3.14"}
-          - {machine: macos-15-intel, python: "3.13"}
+          - {machine: macos-15, python: "3.15"}
+          - {machine: macos-15-intel, python: "3.14"}
     env:
       CI: "" # Tests of programs that are missing here are skipped, too.
     steps:

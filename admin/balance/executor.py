@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from admin.balance import throttle
 from admin.balance.batches import find_disks, next_batch
@@ -28,8 +28,6 @@ from common.listing import some_of
 from common.quantities import pluralize, size_text
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
-
-T = TypeVar("T")
 
 POLL_S: Final = 1.0
 ROUNDS_MAX: Final = 10
@@ -63,7 +61,7 @@ class Reporter(NamedTuple):
     fail: Callable[[str, ClientError], None]
 
 
-def retry(client: Client, attempt: Callable[[], T]) -> T:
+def retry[T](client: Client, attempt: Callable[[], T]) -> T:
     """Calls `attempt`, which must be idempotent, and calls it again after a retriable error.
 
     Unlike `Client.retry`, it also retries after REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION.

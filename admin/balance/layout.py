@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from common.machines import Topology
 from protocol.ids import TopicPartition
@@ -106,7 +106,7 @@ class Move(NamedTuple):
         return self.size * len(self.receivers)
 
 
-Moves: TypeAlias = "dict[TopicPartition, Move]"
+type Moves = dict[TopicPartition, Move]
 
 
 @dataclass

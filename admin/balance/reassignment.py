@@ -13,13 +13,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import TypeAlias
 
 from admin.balance.layout import PlanError
 from common.machines import Topology
 from protocol.ids import TopicPartition
 
-Assignment: TypeAlias = "dict[TopicPartition, list[int]]"
+type Assignment = dict[TopicPartition, list[int]]
 
 
 def plan(

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from admin.diagnosis.probes import AT_ONCE
 from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
@@ -25,8 +25,6 @@ from client.errors import ClientError, UnreachableError
 from client.settings import Settings
 from protocol.ids import TopicPartition
 from protocol.messages.metadata import MetadataResponse
-
-T = TypeVar("T")
 
 SHORT_TIMEOUT_S: Final = 1.0
 """The shorter timeout that is used after an earlier request has timed out."""
@@ -92,7 +90,7 @@ class BrokerClients:
             return self._metadata
         raise errors[0]
 
-    def ask_each(
+    def ask_each[T](
         self, part: str, ask: Callable[[Client, Broker], T], brokers: Sequence[Broker] | None = None
     ) -> dict[int, T]:
         """Calls `ask` concurrently for each of `brokers`, or by default for each reachable broker.
@@ -118,7 +116,7 @@ class BrokerClients:
                 broker.unknown[part] = str(cause)
         return results
 
-    def ask_any(self, ask: Callable[[Client], T]) -> T:
+    def ask_any[T](self, ask: Callable[[Client], T]) -> T:
         """Calls `ask` with the client of any responding broker.
 
         If that times out, it tries another broker. Raises ClientError.
@@ -139,7 +137,7 @@ class BrokerClients:
                     return result
             raise
 
-    def _ask(self, ask: Callable[[Client, Broker], T], client: Client, broker: Broker) -> T:
+    def _ask[T](self, ask: Callable[[Client, Broker], T], client: Client, broker: Broker) -> T:
         with client.timeout(SHORT_TIMEOUT_S if broker.id in self._timed_out else self._settings.api_timeout_s):
             return ask(client, broker)
 

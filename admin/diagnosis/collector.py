@@ -251,7 +251,7 @@ class SnapshotCollector:
         known = {broker.id for broker in self.snapshot.brokers}
         try:
             found = describe_brokers(client, include_fenced=True)
-        except (UnsupportedApiError, RefusedError):
+        except UnsupportedApiError, RefusedError:
             return  # Older clusters do not list fenced brokers.
         self.snapshot.brokers += [
             Broker(id=each.broker_id, host=each.host, port=each.port, rack=each.rack, is_fenced=True)

@@ -18,7 +18,7 @@ If a broker is too old to report topic ids or leader epochs, nothing is skipped.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from admin.diagnosis.broker_clients import led_by_topic
 from admin.diagnosis.snapshot import Snapshot
@@ -34,7 +34,7 @@ size.
 All requests to a broker are sent together, so they take only one round trip.
 """
 
-StableTopics: TypeAlias = dict[tuple[int, Uuid], list[EndOffset]]
+type StableTopics = dict[tuple[int, Uuid], list[EndOffset]]
 """High watermarks by (leader, topic id), for the topics in which `doctor` has found no open transaction."""
 
 

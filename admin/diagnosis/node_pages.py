@@ -55,7 +55,7 @@ def node_page(address: Address) -> NodePage | None:
             return NodePage(address, round(ahead_ms), precision_ms, descriptors["used"], descriptors["limit"], facts)
         status, date, body = get(address, "/metrics")
         ended_ms = time.time() * 1000
-    except (OSError, HTTPException, msgspec.DecodeError, KeyError, TypeError):
+    except OSError, HTTPException, msgspec.DecodeError, KeyError, TypeError:
         return None
     found = {match[1]: round(float(match[2])) for match in _SAMPLE.finditer(body)}
     if status != 200 or b"process_open_fds" not in found:
@@ -87,7 +87,7 @@ class NodePages:
         try:
             entries = describe_configs(self._client, [resource])[resource]
             host = self._client.view().nodes[broker].address.host
-        except (ClientError, KeyError):
+        except ClientError, KeyError:
             return {}
         page = own_page(broker, host, {each.name: each.value or "" for each in entries})
         return {} if page is None else page.facts
@@ -114,7 +114,7 @@ def is_local_host(host: str) -> bool:
         with socket.socket(family, socket.SOCK_DGRAM) as trial:
             trial.bind((found[0], 0))  # Only local addresses can be bound. Nothing is sent.
             return True
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
 
 

@@ -7,7 +7,7 @@ find a command in text, where a topic's name could be mistaken for a part of it.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class Command(NamedTuple):
@@ -32,7 +32,7 @@ class Step(NamedTuple):
     commands: tuple[Command, ...] = ()
 
 
-Advice: TypeAlias = str | tuple[Step, ...]
+type Advice = str | tuple[Step, ...]
 """The steps or alternatives of a remedy. A string is one step without commands, or no step if it is empty."""
 
 

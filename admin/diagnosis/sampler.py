@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from admin.diagnosis.collector import ask_metadata, brokers_of, topics_of
 from admin.diagnosis.down_nodes import list_replica_holders
@@ -33,8 +33,6 @@ from protocol.ids import TopicPartition
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
-
-T = TypeVar("T")
 
 METADATA_EVERY_SAMPLES: Final = 5
 """Metadata is refreshed once in this many samples."""
@@ -118,7 +116,7 @@ class ClusterSampler:
             without_groups={each: why for each, why in self._failures[_Part.GROUPS].items() if each not in silent},
         )
 
-    def _ask(self, broker: int, part: _Part, request: Callable[[], T], *, may_retry: bool = True) -> T | None:
+    def _ask[T](self, broker: int, part: _Part, request: Callable[[], T], *, may_retry: bool = True) -> T | None:
         """Calls `request`, which must ask only `broker`. If that fails, records why, and returns None.
 
         After a timeout, this part is skipped on this broker for SILENT_S, except in a single-broker cluster. After a

@@ -7,7 +7,7 @@ milliseconds since 1970 by the collecting machine's clock, unless a field says o
 from __future__ import annotations
 
 from enum import Enum
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -25,8 +25,6 @@ from protocol.extensions.saturation_status import SaturationStatus
 from protocol.extensions.scrub_status import ScrubStatus
 from protocol.extensions.tiering_status import TieredPartition
 from protocol.extensions.unowned_partitions import UnownedPartitions
-
-T = TypeVar("T")
 
 FORMAT: Final = 1
 _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
@@ -252,7 +250,7 @@ class Broker(Struct):
     def is_cordoned(self) -> bool:
         return bool(self.log_dirs) and all(each.is_cordoned for each in self.log_dirs)
 
-    def read_status(self, status: Status[T]) -> T | None:
+    def read_status[T](self, status: Status[T]) -> T | None:
         """Returns one of the statuses that the broker reported, such as its disk forecast.
 
         If the broker did not report the status, the result is normally None. The exception is a status that has its own
@@ -264,7 +262,7 @@ class Broker(Struct):
         stored = self.statuses.get(status.key)
         return None if stored is None else msgspec.convert(stored, status.type, str_keys=True)
 
-    def store_status(self, status: Status[T], value: T | None) -> None:
+    def store_status[T](self, status: Status[T], value: T | None) -> None:
         if status in _STATUS_FIELDS:
             setattr(self, _STATUS_FIELDS[status], value)
         else:

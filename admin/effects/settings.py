@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from admin.effects.deletions import Cause, Deletions, Rule, count_deletions
 from admin.effects.logs import LogReader
@@ -37,9 +37,9 @@ from config.retention import (
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.ids import TopicPartition
 
-Changes: TypeAlias = Mapping[Resource, Mapping[str, str | None]]
+type Changes = Mapping[Resource, Mapping[str, str | None]]
 """The new values of each resource. None removes a setting."""
-_Layers: TypeAlias = dict[tuple[str, int], str | None]
+type _Layers = dict[tuple[str, int], str | None]
 """Values by key and ConfigSource."""
 
 _SEGMENT_BYTES: Final = "segment.bytes"

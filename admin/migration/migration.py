@@ -10,7 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from admin.migration.cluster import TopicChangedError
 from admin.migration.destination import Destination
@@ -20,8 +20,6 @@ from admin.migration.plan import Action, TopicPlan
 from admin.migration.settings import TopicConfig
 from admin.migration.stored_state import StoredState
 from protocol.ids import TopicPartition
-
-T = TypeVar("T")
 
 PLANS_MAX: Final = 20
 PLAN_PAUSE_S: Final = 0.5
@@ -45,7 +43,7 @@ class Migration:
         self.records: Counter[str] = Counter()
         self.sizes: Counter[str] = Counter()
 
-    def run(self, step: Callable[[Migration], T]) -> T:
+    def run[T](self, step: Callable[[Migration], T]) -> T:
         """Plans, and returns the result of the step."""
         self.destination.check_support()
         for _ in range(PLANS_MAX - 1):
@@ -56,7 +54,7 @@ class Migration:
                 self.destination.client.pause(PLAN_PAUSE_S)
         return self._run_once(step)
 
-    def _run_once(self, step: Callable[[Migration], T]) -> T:
+    def _run_once[T](self, step: Callable[[Migration], T]) -> T:
         inventory = take_inventory(self.source, self.destination, self.stored, self.choices)
         self.cluster_id, self.bounds, self.skipped = inventory.cluster_id, inventory.bounds, inventory.skipped
         self.plans = {each.name: each for each in inventory.plans}

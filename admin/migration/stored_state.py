@@ -75,7 +75,7 @@ class StoredState:
             return None
         try:
             return msgspec.json.decode(value, type=Finish)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             return UNREADABLE_FINISH
 
     def store_finishes(self, finishes: Mapping[str, Finish]) -> None:
@@ -126,5 +126,5 @@ def _group_key(cluster_id: str, name: str) -> str:
 def _decode_group(value: bytes) -> SeenGroup:
     try:
         return msgspec.json.decode(value, type=SeenGroup)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return SeenGroup()

@@ -53,7 +53,7 @@ def run_command(command: str, notification: Notification, timeout_s: float = TIM
 
 def _create_tls_context() -> ssl.SSLContext:
     context = ssl.create_default_context()
-    # Python 3.13 sets this flag. It rejects the CA of a plain `openssl req -x509`, which curl and older Pythons accept.
+    # Python sets this flag by default. It rejects the CA of a plain `openssl req -x509`, which curl accepts.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 

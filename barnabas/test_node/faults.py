@@ -222,6 +222,6 @@ def _api_key(text: str, served: Mapping[int, ServedApi]) -> int:
 def _error_code(text: str) -> ErrorCode:
     try:
         return ErrorCode(int(text)) if text.lstrip("-").isdigit() else ErrorCode[text.upper()]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         missing = describe_missing("error code", text, list(ErrorCode.__members__))
         raise InvalidRequestError(f"{missing}; NOT_LEADER_OR_FOLLOWER, or 6, would be one") from None

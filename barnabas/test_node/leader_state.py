@@ -7,7 +7,7 @@ state, and they silently omit the groups, offsets and transactions that ACLs hid
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from barnabas.test_node.requests import CLIENT_ID, is_elsewhere
 from barnabas.testing.messages import Committed, Committing, LeaderRequest, LogEnd, LogEnds, Share, Shares
@@ -21,8 +21,6 @@ from broker.web.metrics.share_samples import stored_states
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.messages.list_groups import ListGroupsRequest
 from protocol.messages.offset_fetch import OffsetFetchRequest
-
-T = TypeVar("T")
 
 _OFFSET_READER: Final = ClientInfo(CLIENT_ID, "/127.0.0.1", api_version=7)
 _DONE: Final = (2, 4)
@@ -117,5 +115,5 @@ async def committing(node: Node, request: Committing) -> list[str] | None:
     ]
 
 
-async def _result(outcome: ResultOrFuture[T]) -> T:
+async def _result[T](outcome: ResultOrFuture[T]) -> T:
     return await outcome if isinstance(outcome, asyncio.Future) else outcome

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -33,7 +33,7 @@ from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
 from protocol.patterns.re2 import compile_re2
 
-AnyGroup: TypeAlias = ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup
+AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup
 
 REASON: Final = "a test has asked for it"
 

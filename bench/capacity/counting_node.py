@@ -44,7 +44,6 @@ class _Counter:
         self._bytecodes.clear()
         self._calls.clear()
         if not is_counting:
-            sys._getframe().f_trace_opcodes = True  # Python 3.12 needs this before `settrace`.
             sys.settrace(self._on_call)
 
     def _on_call(self, frame: FrameType, *_: object) -> Any:

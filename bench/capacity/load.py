@@ -19,7 +19,7 @@ RECEIVE_BYTES: Final = 65536
 RESPONSE_TIMEOUT_S: Final = 60.0
 _WOULD_BLOCK: Final = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
-Steps = Generator["Connection", bytes, None]
+Steps = Generator["Connection", bytes]
 Operation = Callable[[], Steps]
 
 

@@ -6,7 +6,7 @@ import itertools
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from bench.capacity.brokers import Broker
 from bench.capacity.load import Connection, LoadGenerator, Operation, ResponseError, Steps
@@ -23,7 +23,6 @@ SETUP_TIMEOUT_S: Final = 60.0
 FLEXIBLE_BODY: Final = 9
 """The position of a flexible response's body: after the size, the correlation id and an empty list of tags."""
 
-R = TypeVar("R", bound=Message)
 _topic_numbers = itertools.count()
 
 
@@ -73,7 +72,7 @@ def error_codes(value: object) -> Iterator[int]:
                 yield field
 
 
-def checked(response: R) -> R:
+def checked[R: Message](response: R) -> R:
     if codes := sorted(set(error_codes(response))):
         raise ResponseError(f"{type(response).__name__} has the error codes {codes}")
     return response
@@ -104,10 +103,10 @@ class Client:
             return self.load.connect(self.broker.tls_port, self.broker.tls_context())
         return self.load.connect(self.broker.port)
 
-    def send(self, request: Message, version: int, response_type: type[R]) -> R:
+    def send[R: Message](self, request: Message, version: int, response_type: type[R]) -> R:
         return ask(self._address, request, version, response_type)
 
-    def call(
+    def call[R: Message](
         self, request: Message, version: int, response_type: type[R], until: Callable[[R], object] = lambda _: True
     ) -> R:
         """Repeats the request while it fails: leaders and coordinators take a moment to appear."""
@@ -150,7 +149,7 @@ class Client:
         """Makes the broker create the coordinator's topic."""
         self.call(FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key]), 4, FindCoordinatorResponse)
 
-    def repeat(
+    def repeat[R: Message](
         self, request: Message, version: int, response_type: type[R], is_right: Callable[[R], object]
     ) -> Operation:
         """Returns an operation that sends the request on a connection of its own. A response is decoded and checked

@@ -19,7 +19,6 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeAlias
 
 from bench.commands.inputs import write_records, write_topics
 from bench.commands.measure import CpuTime, measure
@@ -27,7 +26,7 @@ from bench.commands.rows import RECORD_ROWS, TOPIC_ROWS, Row, choose_rows
 from bench.comparison import CONTROL, KAFKA, ByServer, format_report
 from bench.peers import add_peer_option, prepare_checkouts
 
-Results: TypeAlias = dict[tuple[str, int], dict[str, list[CpuTime]]]
+type Results = dict[tuple[str, int], dict[str, list[CpuTime]]]
 """By row and size, then by checkout, round by round."""
 
 

@@ -24,7 +24,7 @@ def write_records(folder: Path, count: int) -> None:
     _write(folder / "tenth", values[: count // 10])
     _write(folder / "keyed", (f"key{n}:{value}" for n, value in enumerate(values)))
     exported = '{{"topic":"orders","partition":0,"offset":{},"key":null,"value":{},"headers":[]}}'
-    _write(folder / "exported", map(exported.format, range(count), map(json.dumps, values)))
+    _write(folder / "exported", map(exported.format, range(count), map(json.dumps, values), strict=False))
     fields = [{"name": name, "type": kind} for name, kind in FIELDS.items()]
     _write(folder / "order.avsc", [json.dumps({"type": "record", "name": "Order", "fields": fields})])
 

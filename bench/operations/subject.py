@@ -19,7 +19,7 @@ from tests.support.cluster import BROKER, COMBINED, running_cluster
 
 JVM: Final = ("-Xms1g", "-Xmx1g", *MEASURED)
 
-Turns = Generator[Mapping[str, float], None, None]
+Turns = Generator[Mapping[str, float]]
 """For each round, the seconds of each row."""
 
 

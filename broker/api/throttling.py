@@ -17,7 +17,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Coroutine, Generator
 from functools import cache, partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -31,8 +31,6 @@ from broker.security.quotas.client_quotas import Quota
 from broker.security.quotas.node_quotas import PERCENT, NodeQuotas
 from protocol.apis import PRODUCE, WRITE_TXN_MARKERS, response_class, response_header_version
 from protocol.schema import Message, encode
-
-T = TypeVar("T")
 
 _EXEMPT: Final = {WRITE_TXN_MARKERS, *(api.key for api in TABLE if api.served.broker is None)}
 _FIELD: Final = "throttle_time_ms"
@@ -69,7 +67,7 @@ class Charges(msgspec.Struct, eq=False):
     def resume(self) -> None:
         self._begun_s = self._monotonic()
 
-    async def time(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    async def time[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Runs the coroutine, and adds its running time to the request's processing time. Waiting is not counted."""
         result: T = await _Timed(coroutine, self)
         return result

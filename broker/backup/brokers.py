@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -17,8 +17,6 @@ from protocol.errors import ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.serialization import to_msgpack
 from protocol.schema import UnsupportedVersionError
-
-T = TypeVar("T")
 
 TIMEOUT_S: Final = 10.0
 
@@ -73,7 +71,7 @@ class Brokers:
         self._peers.clear()
 
 
-async def gather(work: Mapping[int, Awaitable[T]]) -> dict[int, T]:
+async def gather[T](work: Mapping[int, Awaitable[T]]) -> dict[int, T]:
     """Awaits one task per broker, and returns the results by broker id. If a task fails, this function still waits for
     all other tasks, and then raises the first error.
     """

@@ -320,7 +320,7 @@ class Coordinator:
         partitions.update((key, known[key]) for key in positions.others if key in known)
         return partitions
 
-    def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
+    def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None]:
         """Keeps the backup's copy of newly tiered records if a restore might not find them in tiered storage.
 
         The backup normally drops records once they are in tiered storage. To find those records, a restore needs the

@@ -67,7 +67,7 @@ class Erasure:
         positions: Mapping[PartitionKey, Position],
         number: int,
         only: Collection[PartitionKey] | None = None,
-    ) -> Generator[None, None, None]:
+    ) -> Generator[None]:
         """Updates `deleted_through`, the newest backup object that may hold deleted records.
 
         `before` has the partitions of the latest backup point. `after` has the partitions of the new point, whose

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -42,8 +42,6 @@ from storage.remote.errors import (
 )
 from storage.remote.jobs import StoreJob, read_range, run_job
 from storage.remote.object_store import ObjectStore
-
-T = TypeVar("T")
 
 UNREADABLE: Final = (BackupFormatError, DamagedCopyError)
 DELETIONS_PER_CHECK: Final = 100
@@ -102,7 +100,7 @@ class UploadRanges(NamedTuple):
         return UploadedObject(encoder.size, ranges)
 
 
-class FunctionJob(NamedTuple, Generic[T]):
+class FunctionJob[T](NamedTuple):
     """A job that calls a module-level function, with the store as its first argument."""
 
     function: Callable[..., T]
@@ -115,7 +113,7 @@ class FunctionJob(NamedTuple, Generic[T]):
             raise CorruptObjectError(str(error)) from None
 
 
-class BackupJob(NamedTuple, Generic[T]):
+class BackupJob[T](NamedTuple):
     """Wraps another job, and adds the backup's encryption to it.
 
     If there is a `secret`, the inner job's writes to the store are encrypted, and its reads are decrypted. Jobs run in
@@ -140,7 +138,7 @@ def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
         raise WrongStoreError("the URL leads to different storage than before, or than on the other brokers")
 
 
-class GuardedJob(NamedTuple, Generic[T]):
+class GuardedJob[T](NamedTuple):
     """Wraps another job. Before and after that job runs, this checks that the store has the expected backup id.
 
     The store may be a volume that gets mounted or unmounted. So the same path can lead to a different store at any
@@ -289,7 +287,7 @@ def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) 
             store.get_range(point_key(number - 1), 0, 1)
     except ObjectNotFoundError:
         raise WrongStoreError(f"point {number - 1} has disappeared from the store") from None
-    except (DamagedCopyError, StoreAccessError):
+    except DamagedCopyError, StoreAccessError:
         pass  # A check reports these, and the repair needs a new point.
     Chain(store).append_encoded(number, data)
 

@@ -58,11 +58,11 @@ class Maintenance:
             choose = runs_of(lambda each: each.key in lost_keys or each in damaged)
             self._repair = RewritePass(draft.partitions, choose, is_required=True, is_repair=True)
 
-    def begin_consolidation(self, draft: Draft) -> Generator[None, None, None]:
+    def begin_consolidation(self, draft: Draft) -> Generator[None]:
         if self._consolidation is None:
             self._consolidation = yield from begin_consolidation(draft.partitions, draft.object_sizes)
 
-    def begin_erasure(self, draft: Draft, now_ms: int) -> Generator[None, None, None]:
+    def begin_erasure(self, draft: Draft, now_ms: int) -> Generator[None]:
         erasure = self._erasure
         erasure.in_progress, erasure.deleted_through = max(erasure.in_progress, erasure.deleted_through), 0
         self._erased_keys = yield from erasure.find_objects(draft.partitions, draft.object_sizes)

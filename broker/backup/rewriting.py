@@ -56,7 +56,7 @@ class RewritePass:
         the index of a partition in `_keys`, and an offset in that partition.
         """
 
-    def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
+    def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None]:
         """Picks the next offset ranges (spans) to re-upload, and adds them to `chosen`.
 
         The picked ranges have about `budget` bytes in total. This generator yields after each partition, so that the

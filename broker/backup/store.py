@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple, TypeVar, TypeVarTuple
+from typing import Final, NamedTuple
 
 from broker.backup.jobs import BackupJob, FunctionJob
 from broker.environment.store_clients import Lane, StoreClient
@@ -14,9 +14,6 @@ from storage.remote.errors import LocalFileError, StoreError
 from storage.remote.jobs import StoreJob
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectStore
-
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 
 RETRY_DELAYS_S: Final = (0.1, 0.4)
 ENCRYPTED_MARK: Final = ", encrypted with secret id "
@@ -35,10 +32,10 @@ class BackupStore(NamedTuple):
         """
         return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 
-    async def call(self, function: Callable[[ObjectStore, *Ts], T], *arguments: *Ts) -> T:
+    async def call[*Ts, T](self, function: Callable[[ObjectStore, *Ts], T], *arguments: *Ts) -> T:
         return await self.run(FunctionJob(function, arguments))
 
-    async def run(self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
+    async def run[T](self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
         """Runs an idempotent job on the store, and retries it after transient failures. Raises StoreError."""
         lane, job = Lane.BACKUP if files else self.lane, BackupJob(self.secret, job)
         for delay_s in RETRY_DELAYS_S:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -52,9 +52,9 @@ class Requester(NamedTuple):
         return self.authorizer.refused(self.origin, operation, ResourceType.TOPIC, names, log=log)
 
 
-Finish: TypeAlias = Callable[[Any], Message]
-ConfigChange: TypeAlias = AlterConfigsRequest.AlterConfigsResource | IncrementalAlterConfigsRequest.AlterConfigsResource
-Permitted: TypeAlias = tuple[Message, Finish]
+type Finish = Callable[[Any], Message]
+type ConfigChange = AlterConfigsRequest.AlterConfigsResource | IncrementalAlterConfigsRequest.AlterConfigsResource
+type Permitted = tuple[Message, Finish]
 
 
 def authorize(request: Message, requester: Requester, image: MetadataImage) -> Permitted | None:

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from enum import IntEnum
 
 from broker.controller.copies import check_condition, require_copy, without_migration
-from broker.controller.eligibility import Response, add_min_isr_changes
+from broker.controller.eligibility import add_min_isr_changes
 from broker.controller.event_queue import Steps
 from broker.controller.protection import check_settings, list_kept_keys
 from broker.controller.view import (
@@ -278,7 +278,7 @@ def _check_exists(view: ControllerView, resource: ConfigResource) -> None:
             raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"There is no node with id {node_id}.")
 
 
-def _finish(
+def _finish[Response](
     view: ControllerView, records: list[VersionedRecord], response: Response, validate_only: bool
 ) -> Steps[ControllerResult[Response]]:
     check_record_count(records)

@@ -25,7 +25,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -104,11 +104,11 @@ logger = logging.getLogger(__name__)
 
 _MARKERS = (BeginTransactionRecord, EndTransactionRecord, AbortTransactionRecord)
 
-Reply: TypeAlias = "asyncio.Future[Message]"
+type Reply = asyncio.Future[Message]
 # A handler takes requests of the class that it is registered for. Slow handlers return steps.
-Handler: TypeAlias = (
-    "Callable[[Controller, Any, ControllerRequestContext], ControllerResult[Any] | Steps[ControllerResult[Any]]]"
-)
+type Handler = Callable[
+    [Controller, Any, ControllerRequestContext], ControllerResult[Any] | Steps[ControllerResult[Any]]
+]
 
 RECORDS_AT_ONCE: Final = 500
 """The maximum number of records per Raft batch, when an operation's records need not be appended atomically."""

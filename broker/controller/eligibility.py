@@ -17,7 +17,6 @@ New clusters have the ELR feature, and `barnabas cluster upgrade` enables it in 
 from __future__ import annotations
 
 import logging
-from typing import TypeVar
 
 from broker.controller.event_queue import Steps
 from broker.controller.leadership import concerned_partitions
@@ -33,10 +32,10 @@ from protocol.schema import Message
 
 logger = logging.getLogger(__name__)
 
-Response = TypeVar("Response")
 
-
-def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
+def add_min_isr_changes[Response](
+    view: ControllerView, result: ControllerResult[Response]
+) -> Steps[ControllerResult[Response]]:
     """Returns `result` with extra partition records, if `result` changes min.insync.replicas or the ELR feature.
 
     The returned records have three parts, in this order:

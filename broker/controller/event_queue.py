@@ -14,7 +14,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Generator
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import run_until, slice_end_s
@@ -22,9 +22,8 @@ from protocol.errors import ApiError, ErrorCode
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
-Steps: TypeAlias = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 """The type of an interruptible operation: a generator that yields wherever it may pause, and returns its result."""
 
 

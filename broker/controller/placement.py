@@ -29,7 +29,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -44,8 +44,6 @@ from broker.metadata.registrations import (
 from common.machines import Machine, Topology
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
-
-T = TypeVar("T")
 
 
 class ReplicaPlacer:
@@ -152,7 +150,7 @@ def _is_usable(broker: BrokerRegistration) -> bool:
     return (broker.fenced or not broker.in_controlled_shutdown) and broker.has_uncordoned_directory
 
 
-def _shuffle(items: list[T], random: Random) -> None:
+def _shuffle[T](items: list[T], random: Random) -> None:
     for index in range(len(items) - 1, 0, -1):
         other = random.randrange(0, index + 1)
         items[index], items[other] = items[other], items[index]

@@ -7,7 +7,6 @@ broker's may keep records longer. So the request that protects a topic must stat
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeAlias
 
 from broker.controller.view import ControllerView
 from broker.metadata.image import MetadataImage
@@ -20,7 +19,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.protection import PROTECTION_FEATURE
 from protocol.internal_topics import FIXED_SIZE_TOPICS
 
-NewValues: TypeAlias = Mapping[str, str | None]
+type NewValues = Mapping[str, str | None]
 """The values that a request gives to settings. None removes a setting."""
 
 

@@ -202,7 +202,7 @@ class ControllerView(NamedTuple):
         return self.topic_value(topic_name, UNCLEAN_LEADER_ELECTION).lower() == "true"
 
 
-class ControllerResult(NamedTuple, Generic[Response_co]):
+class ControllerResult(NamedTuple, Generic[Response_co]):  # noqa: UP046 - mypy would not infer the covariance
     """The records to append, and the response to send once they are committed.
 
     With `is_atomic`, the records must form one Raft batch. Otherwise they may be split into several.

@@ -79,7 +79,7 @@ def _receive() -> CompactionJob | float:
     """Waits for the node's next message: a compaction job, or a new rate limit in bytes per second."""
     try:
         request: CompactionJob | float = receive_from_node()[0]
-    except (EOFError, OSError):
+    except EOFError, OSError:
         # The node is gone. A new one may already be using its files, so do not clean up.
         os._exit(0)
     return request

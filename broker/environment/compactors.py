@@ -13,7 +13,7 @@ Counterpart: the threads of LogCleaner.
 from __future__ import annotations
 
 import signal
-from typing import TYPE_CHECKING, Final, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Final, Protocol
 
 from storage.compaction.job import CompactionJob, CompactionResult, Replacement
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from broker.environment.child_process import ChildProcess
     from broker.environment.environment import Environment, Executor
 
-Report: TypeAlias = Replacement | CompactionResult
+type Report = Replacement | CompactionResult
 
 COMMAND: Final = "compact-for-node"
 """The internal command that starts the compaction process."""

@@ -45,7 +45,7 @@ def sum_histograms(histograms: Sequence[DurationHistogram]) -> DurationHistogram
     total = DurationHistogram()
     total.counts = histograms[0].counts.copy()
     for other in histograms[1:]:
-        total.counts = list(map(add, total.counts, other.counts))
+        total.counts = list(map(add, total.counts, other.counts, strict=False))
     total.sum_s = sum(each.sum_s for each in histograms)
     return total
 

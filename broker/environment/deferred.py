@@ -19,15 +19,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-class Deferred(Generic[T]):
+class Deferred[T]:
     __slots__ = ("_callbacks", "_error", "_is_cancelled", "_is_done", "_make", "_result")
 
     def __init__(self) -> None:
@@ -143,10 +140,10 @@ class Deferred(Generic[T]):
         return future
 
 
-AnyFuture: TypeAlias = asyncio.Future[Any] | Deferred[Any]
+type AnyFuture = asyncio.Future[Any] | Deferred[Any]
 
 
-def then(future: asyncio.Future[T], make: Callable[[T], R]) -> asyncio.Future[R]:
+def then[T, R](future: asyncio.Future[T], make: Callable[[T], R]) -> asyncio.Future[R]:
     """Returns a new future whose result is `make` applied to the result of `future`.
 
     If `future` fails or `make` raises, the new future gets that exception. Cancelling the new future cancels `future`.

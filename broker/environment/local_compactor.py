@@ -28,7 +28,7 @@ class LocalCompactor:
         self._files = environment.files
         self._clock = environment.clock
         self._lane = environment.executor.lane("compaction")
-        self._steps: Generator[Report | None, None, None] | None = None
+        self._steps: Generator[Report | None] | None = None
         self._pauses_s: list[float] = []
         """The pauses that compaction's I/O rate limit has requested. The event loop waits them out after each step of
         the compaction, so that no thread has to sleep."""
@@ -42,7 +42,7 @@ class LocalCompactor:
         self._throttle.bytes_per_second = job.max_bytes_per_second
         self._steps = self._pass(job)
 
-    def _pass(self, job: CompactionJob) -> Generator[Report | None, None, None]:
+    def _pass(self, job: CompactionJob) -> Generator[Report | None]:
         remove_cleaned(self._files, job.directory)
         yield from compact(self._files, job, self._throttle)
 

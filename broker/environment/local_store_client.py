@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from broker.environment.store_clients import CONCURRENCY, Lane, closed_error, lane_slots
 from storage.files import File
@@ -14,8 +14,6 @@ from storage.remote.opening import open_store
 
 if TYPE_CHECKING:
     from broker.environment.environment import Environment
-
-T = TypeVar("T")
 
 
 class LocalStoreClient:
@@ -29,7 +27,7 @@ class LocalStoreClient:
         self._slots = lane_slots()
         self._is_closed = False
 
-    async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+    async def run[T](self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         async with self._slots[lane]:
             if self._is_closed:
                 raise closed_error()

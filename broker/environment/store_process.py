@@ -39,7 +39,7 @@ def main() -> int:
     while True:
         try:
             message, descriptors = receive_from_node()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             os._exit(0)
         except Exception as error:
             os.write(2, f"The I/O process cannot receive a job: {error!r}\n".encode())

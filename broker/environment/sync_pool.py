@@ -10,19 +10,18 @@ import asyncio
 import logging
 from collections.abc import Callable
 from itertools import count
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from protocol.native import native as _native
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 HAS_SYNC_POOL: Final = hasattr(_native, "new_sync_pool")
 """Whether `SyncPool` is available, which needs the C extension and Linux."""
 
 
-class SyncPool(Generic[T]):
+class SyncPool[T]:
     """A pool of native threads that sync files. Syncs start in order, and run in parallel up to `threads_max`."""
 
     def __init__(self, threads_max: int, on_synced: Callable[[T, int, float], None]) -> None:

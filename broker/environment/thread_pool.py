@@ -11,10 +11,9 @@ import threading
 import weakref
 from collections.abc import Callable
 from queue import SimpleQueue
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
-T = TypeVar("T")
-_Queue: TypeAlias = "SimpleQueue[tuple[ThreadPool, asyncio.Future[Any], Callable[..., Any], tuple[object, ...]] | None]"
+type _Queue = SimpleQueue[tuple[ThreadPool, asyncio.Future[Any], Callable[..., Any], tuple[object, ...]] | None]
 
 
 class ThreadPool:
@@ -32,7 +31,7 @@ class ThreadPool:
         # Idle threads refer only to the queue, so they also end when an unclosed pool is collected.
         self._stop_threads = weakref.finalize(self, self._queue.put, None)
 
-    def run(self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
+    def run[T](self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
         if self._is_closed:
             raise RuntimeError(f"the threads of {self._name} have been stopped")
         future = asyncio.get_running_loop().create_future()
@@ -62,7 +61,7 @@ class ThreadPool:
             del entry  # Its arguments may be large, or hold a file open.
         queue.put(None)  # for the next thread
 
-    def _execute(self, future: asyncio.Future[T], function: Callable[..., T], arguments: tuple[object, ...]) -> None:
+    def _execute[T](self, future: asyncio.Future[T], function: Callable[..., T], arguments: tuple[object, ...]) -> None:
         if self._is_closed or future.cancelled():
             self._report(future, future.cancel, None)
             return
@@ -74,13 +73,13 @@ class ThreadPool:
         else:
             self._report(future, future.set_result, result)
 
-    def _report(self, future: asyncio.Future[T], complete: Callable[[Any], object], value: object) -> None:
+    def _report[T](self, future: asyncio.Future[T], complete: Callable[[Any], object], value: object) -> None:
         try:
             future.get_loop().call_soon_threadsafe(self._finish, future, complete, value)
         except RuntimeError:
             return  # The loop is closed, so nobody waits.
 
-    def _finish(self, future: asyncio.Future[T], complete: Callable[[Any], object], value: object) -> None:
+    def _finish[T](self, future: asyncio.Future[T], complete: Callable[[Any], object], value: object) -> None:
         self._unfinished_count -= 1
         if not future.done():
             complete(value)

@@ -5,11 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Generator, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 from weakref import WeakKeyDictionary
-
-T = TypeVar("T")
-K = TypeVar("K", bound=Hashable)
 
 
 class Clock(Protocol):
@@ -27,7 +24,7 @@ event loop iteration."""
 STEPS_BETWEEN_CLOCK_READS: Final = 8
 
 
-def group_by(items: Iterable[T], key_of: Callable[[T], K]) -> dict[K, list[T]]:
+def group_by[T, K: Hashable](items: Iterable[T], key_of: Callable[[T], K]) -> dict[K, list[T]]:
     """Groups the items by `key_of(item)`. Each group keeps the original order of its items."""
     groups: dict[K, list[T]] = {}
     for item in items:
@@ -35,13 +32,13 @@ def group_by(items: Iterable[T], key_of: Callable[[T], K]) -> dict[K, list[T]]:
     return groups
 
 
-def slices(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
+def slices[T](items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
     """Yields all items in their order, at most `size` at a time."""
     for start in range(0, len(items), size):
         yield items[start : start + size]
 
 
-def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
+def portions[T](items: Iterable[T], size: int) -> Iterator[list[T]]:
     """Yields the items of any iterable in lists of up to `size`.
 
     It never builds one list of all items, which would block the event loop too long for 50,000 items.
@@ -87,7 +84,7 @@ def run_until(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
     return True
 
 
-def run_to_completion(steps: Generator[None, None, T]) -> T:
+def run_to_completion[T](steps: Generator[None, None, T]) -> T:
     """Runs an interruptible generator to its end without pausing, and returns its result."""
     while True:
         try:
@@ -103,7 +100,7 @@ async def in_slices(steps: Iterator[None], clock: Clock) -> None:
         await asyncio.sleep(0)
 
 
-async def compute_in_slices(steps: Generator[None, None, T], clock: Clock) -> T:
+async def compute_in_slices[T](steps: Generator[None, None, T], clock: Clock) -> T:
     """Runs an interruptible generator, yielding to the event loop after each time slice, and returns its result."""
     results: list[T] = []
 
@@ -114,7 +111,7 @@ async def compute_in_slices(steps: Generator[None, None, T], clock: Clock) -> T:
     return results[0]
 
 
-def start_in_slices(steps: Generator[None, None, T], clock: Clock) -> T | Coroutine[Any, Any, Any]:
+def start_in_slices[T](steps: Generator[None, None, T], clock: Clock) -> T | Coroutine[Any, Any, Any]:
     """Runs the first time slice of a generator at once, so that short work needs no task.
 
     Returns the generator's result if that slice was enough, and otherwise the coroutine of `finish_in_slices`. The

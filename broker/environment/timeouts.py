@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from itertools import islice, takewhile
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 CHECK_INTERVAL_S: Final = 1.0
 """The longest time between two checks of a timeout queue.
@@ -37,7 +37,7 @@ class Expiring(Protocol):
     def expire(self) -> None: ...
 
 
-Deadlines: TypeAlias = dict[Expiring, float]
+type Deadlines = dict[Expiring, float]
 
 
 class Timeouts:

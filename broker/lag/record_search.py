@@ -53,7 +53,7 @@ class RecordSearch:
                     if batch.records_count:
                         return max(offset, batch.base_offset), True
                 offset = next_offset(fetched)
-            except (ApiError, DecodeError, OSError, StorageError, UnsupportedVersionError):
+            except ApiError, DecodeError, OSError, StorageError, UnsupportedVersionError:
                 break
             if offset == fetched.start or offset >= offsets.stop:
                 break

@@ -111,7 +111,7 @@ class WatchedGroupStore:
         encode_tag(request, Tag.WATCHED_GROUPS, shards)
         try:
             response = await self._connections.to(broker).send(request, timeout_s=TIMEOUT_S)
-        except (ApiError, OSError, UnsupportedVersionError):
+        except ApiError, OSError, UnsupportedVersionError:
             return
         if isinstance(response, ListGroupsResponse) and not response.error_code:
             self._copies[broker] = epoch, shards

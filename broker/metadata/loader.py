@@ -22,7 +22,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import slice_end_s
@@ -71,7 +71,7 @@ class LoadedSnapshot(Protocol):
     def batches(self) -> Iterable[Sequence[VersionedRecord]]: ...
 
 
-Step: TypeAlias = LongWork | None
+type Step = LongWork | None
 """The value that the metadata loader's generators yield when they pause. It is either a publisher's long-running work,
 which must be awaited, or None if the time slice has ended."""
 

@@ -4,7 +4,6 @@ and client quotas."""
 from __future__ import annotations
 
 from collections.abc import Generator, Mapping
-from typing import Generic, TypeVar
 
 from broker.metadata.image import (
     ClientQuotasImage,
@@ -19,11 +18,8 @@ from broker.metadata.registrations import BrokerRegistration, ControllerRegistra
 from protocol.features import KRAFT_VERSION, METADATA_VERSION
 from protocol.ids import Uuid
 
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 
-
-class MapDelta(Generic[Key, Value]):
+class MapDelta[Key, Value]:
     """Changes to an immutable mapping. `changes` has the new value of each key that was set, and None for each key that
     was removed."""
 

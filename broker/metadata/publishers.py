@@ -19,7 +19,7 @@ Counterpart: MetadataPublisher, LoaderManifest, BrokerRegistrationTracker.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import in_slices, run_to_completion
@@ -40,7 +40,7 @@ class LoaderManifest(NamedTuple):
     leader_epoch: int = 0
 
 
-LongWork: TypeAlias = Callable[[], Awaitable[None]]
+type LongWork = Callable[[], Awaitable[None]]
 """An async function with which a metadata publisher finishes work that is too long for one event loop iteration.
 
 The publisher returns the function, and the metadata loader calls it. The loader may be closed before that call. If the
@@ -53,7 +53,7 @@ CHANGES_AT_ONCE: Final = 500
 in time slices. A metadata snapshot may contain a hundred thousand changes."""
 
 
-def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:
+def work_on_changes(steps: Generator[None], count: int, clock: Clock) -> LongWork | None:
     """Applies a publisher's metadata changes by running `steps`. `count` is the number of changes.
 
     If there are only a few changes, they are applied immediately, and the result is None. If there are many, the result

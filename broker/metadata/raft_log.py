@@ -469,7 +469,7 @@ class MetadataRange:
         self._requested = (start_offset, max_bytes, end_offset)
         try:
             self._slice: LogSlice | None = log.read(start_offset, max_bytes, max_offset=end_offset, wait=False)
-        except (BlockingIOError, HoleError):  # `read` reports the damage.
+        except BlockingIOError, HoleError:  # `read` reports the damage.
             self._slice = None
 
     @property

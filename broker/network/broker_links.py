@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import Clock, Random
 from broker.metadata.registrations import Endpoint
@@ -24,7 +24,7 @@ RECONNECT_BACKOFF_S: Final = 0.05
 CHECKS_IN_FLIGHT: Final = 64
 SHARE_REQUESTS_IN_FLIGHT: Final = 8
 
-Connect: TypeAlias = Callable[[Endpoint], "Peer"]
+type Connect = Callable[[Endpoint], Peer]
 
 
 @dataclass(eq=False, repr=False)

@@ -13,15 +13,12 @@ import os
 import socket
 from collections import deque
 from collections.abc import Callable
-from typing import TypeVar
 
 from broker.environment.dns import resolver
 from common.tcp import NEXT_ADDRESS_S, choose_failure
 
-P = TypeVar("P", bound=asyncio.BaseProtocol)
 
-
-async def connect(make: Callable[[], P], host: str, port: int) -> P:
+async def connect[P: asyncio.BaseProtocol](make: Callable[[], P], host: str, port: int) -> P:
     """Opens a TCP connection, and returns the protocol object that `make` has created for it. Keepalive is enabled,
     because firewalls drop idle connections.
 

@@ -38,7 +38,7 @@ class HostAddresses:
             self._requested.add(host)
             try:
                 self.found[host] = addresses_of(host, only_literal=True)
-            except (OSError, UnicodeError):
+            except OSError, UnicodeError:
                 task = asyncio.get_running_loop().create_task(self._look_up(host))
                 self._looking_up.add(task)
                 task.add_done_callback(self._looking_up.discard)

@@ -235,5 +235,5 @@ def may_be_host(text: str) -> bool:
         return True
     try:
         return bool(addresses_of(text, only_literal=True))
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False

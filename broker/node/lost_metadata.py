@@ -118,7 +118,7 @@ def _is_of_zookeeper(files: Files, directory: str) -> bool:
         return False
     try:
         found = read_meta_properties(files, directory)
-    except (OSError, DecodeError):
+    except OSError, DecodeError:
         return False
     return found is not None and found.version == 0
 

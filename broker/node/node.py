@@ -35,7 +35,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
@@ -96,7 +96,6 @@ if TYPE_CHECKING:
     from broker.security.origin import Origin
     from protocol.acls import Operation, ResourceType
 
-T = TypeVar("T")
 
 logger = logging.getLogger("broker.node.node")
 
@@ -503,7 +502,7 @@ class Node:
         if not condition():
             await fulfilled.wait()
 
-    async def _unless_failed(self, work: Awaitable[T]) -> T:
+    async def _unless_failed[T](self, work: Awaitable[T]) -> T:
         """Awaits `work` and returns its result. If the node fails before `work` ends, raises the node's error."""
         task = asyncio.ensure_future(work)
         try:

@@ -204,7 +204,9 @@ class RunStateFile:
         registration = image.cluster.brokers.get(self._node_id)
         states = [_resolve_registration(self._previous.get(each.path, _NO_PROOF), registration) for each in online]
         # The files of a copy may be from different instants, however well the original was synced.
-        is_copy = any(map(is_other_file, (each.page_cache_id for each in states), map(self._page_cache_id, online)))
+        is_copy = any(
+            map(is_other_file, (each.page_cache_id for each in states), map(self._page_cache_id, online), strict=False)
+        )
         if is_copy or self._directories.offline or len({each.broker_epoch for each in states}) != 1:
             states = [_NO_PROOF for _ in online]
         has_page_cache = all(

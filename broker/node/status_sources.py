@@ -7,7 +7,7 @@ so the source may use components that do not exist yet when it is defined.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from broker.api.handlers.context import StatusSources
 from broker.metadata.broker_hosts import list_hosts
@@ -25,8 +25,6 @@ from protocol.extensions.node_status import Status
 
 if TYPE_CHECKING:
     from broker.node.node import Node
-
-T = TypeVar("T")
 
 
 def controller_sources(node: Node) -> StatusSources:
@@ -67,7 +65,7 @@ def broker_sources(node: Node) -> StatusSources:
     return sources
 
 
-def _source(status: Status[T], read: Callable[[], T | None]) -> tuple[Status[T], Callable[[], object]]:
+def _source[T](status: Status[T], read: Callable[[], T | None]) -> tuple[Status[T], Callable[[], object]]:
     """Returns its arguments as a pair.
 
     It exists so that the type checker verifies that `read` returns the value type that `status` declares.

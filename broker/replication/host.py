@@ -4,7 +4,7 @@ fetchers and the fetch sessions.
 
 from __future__ import annotations
 
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from broker.environment.counters import TopicsStats
 from broker.environment.environment import Clock
@@ -15,12 +15,10 @@ from broker.replication.partition import FollowerState
 from common.log_throttle import LogThrottle
 from protocol.errors import StorageError
 
-R = TypeVar("R")
-R_contra = TypeVar("R_contra", contravariant=True)
-"""`R` and `R_contra` stand for `Replica`. Importing that class here would create an import cycle."""
+# `R` stands for `Replica`. Importing that class here would create an import cycle.
 
 
-class ReplicaHost(Protocol[R]):
+class ReplicaHost[R](Protocol):
     clock: Clock
     lag_max_s: float
     selects_by_rack: bool
@@ -87,17 +85,17 @@ class IdleReader(Protocol):
         """
 
 
-class FetcherManager(Protocol[R_contra]):
+class FetcherManager[R](Protocol):
     """This broker's replica fetchers."""
 
     @property
     def wait_max_s(self) -> float: ...
-    def is_awaited(self, replica: R_contra) -> bool: ...
-    def on_sync(self, replica: R_contra) -> None: ...
+    def is_awaited(self, replica: R) -> bool: ...
+    def on_sync(self, replica: R) -> None: ...
 
 
-class DurableStartOffsets(Protocol[R_contra]):
+class DurableStartOffsets[R](Protocol):
     """The log start offsets that followers report to their leaders."""
 
-    def reported_offset(self, replica: R_contra) -> int: ...
-    def moved(self, replica: R_contra, before: int) -> None: ...
+    def reported_offset(self, replica: R) -> int: ...
+    def moved(self, replica: R, before: int) -> None: ...

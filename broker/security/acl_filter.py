@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Mapping
 from operator import itemgetter
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from broker.environment.time_slicing import portions
 from broker.metadata.image import Acl
@@ -22,8 +22,8 @@ scan 100,000 ACLs.
 ACLS_AT_ONCE: Final = 200
 FEW: Final = 5
 
-Entry: TypeAlias = tuple[Uuid, Acl]
-FilterRequest: TypeAlias = DescribeAclsRequest | DeleteAclsRequest.DeleteAclsFilter
+type Entry = tuple[Uuid, Acl]
+type FilterRequest = DescribeAclsRequest | DeleteAclsRequest.DeleteAclsFilter
 
 
 class AclFilter(NamedTuple):

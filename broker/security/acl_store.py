@@ -14,7 +14,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator, Set
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from broker.metadata.image import Acl
 from broker.security.networks import Networks
@@ -34,8 +34,6 @@ For example, an ACL that allows Read also allows Describe. Deny ACLs have no suc
 PrincipalAndHost = tuple[str, str]
 """The principal and the host of an ACL. Either may be a wildcard."""
 Rules = dict[PrincipalAndHost, tuple[Acl, ...]]
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 ACLS_A_NAME: Final = 30
@@ -169,7 +167,7 @@ class AclStore:
         """
         self._own = None
 
-    def _to_change(self, mappings: dict[str, dict[K, V]], name: str) -> dict[K, V]:
+    def _to_change[K, V](self, mappings: dict[str, dict[K, V]], name: str) -> dict[K, V]:
         """Returns `mappings[name]` as a dictionary that the caller may change.
 
         A missing dictionary is created. A dictionary that is shared with another store is copied first.

@@ -231,7 +231,7 @@ def _unsigned_claims(token: str) -> dict[str, Any]:
         if len(parts) != 3 or parts[2]:
             raise InvalidTokenError("it is not an unsigned token")
         header, claims = (json.loads(urlsafe_b64decode(part + "=" * (-len(part) % 4))) for part in parts[:2])
-    except (binascii.Error, ValueError, RecursionError):
+    except binascii.Error, ValueError, RecursionError:
         raise InvalidTokenError("it cannot be read") from None
     if not isinstance(header, dict) or header.get("alg") != "none" or not isinstance(claims, dict):
         raise InvalidTokenError("it is not an unsigned token")

@@ -70,7 +70,7 @@ def _parse_key(entry: Any) -> SigningKey | None:
         # Some tools write the private key into the set, too.
         public = {name: value for name, value in entry.items() if name != "d"}
         key = _READERS[entry["kty"]].from_jwk(public)
-    except (PyJWTError, ValueError, KeyError, TypeError, AttributeError):
+    except PyJWTError, ValueError, KeyError, TypeError, AttributeError:
         return None
     return SigningKey(entry["kty"], entry.get("kid"), entry.get("alg"), key)
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from itertools import chain
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -33,7 +33,7 @@ TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
-Names: TypeAlias = Mapping[str, frozenset[str] | None]
+type Names = Mapping[str, frozenset[str] | None]
 """The topic or group names in the history. Each name maps to a set of topics. To see the name's time series, a user
 needs the Describe permission on all of these topics.
 

@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import blake2b
 from operator import add
 from struct import calcsize
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 
 from protocol.extensions.series_call import GROUPS_MAX, TOPICS_MAX, NodeValues
 
-Row: TypeAlias = Sequence[float]
+type Row = Sequence[float]
 """The values of one topic or group in one period.
 
 A topic's row has the fields of `TopicValues`. A group's row has the fields of `LagSample`.
@@ -45,7 +45,7 @@ class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def pack(cls, rows: Mapping[int, Row], rules: TableRules) -> Table:
         ids = sorted(rows)
         columns = zip(*(rows[each] for each in ids), strict=True)
-        return cls(array("Q", ids).tobytes(), b"".join(map(array, rules.typecodes, columns)))
+        return cls(array("Q", ids).tobytes(), b"".join(map(array, rules.typecodes, columns, strict=False)))
 
     def read_columns(self, rules: TableRules) -> list[Sequence[float]]:
         columns: list[Sequence[float]] = []
@@ -107,14 +107,14 @@ class TableRules(NamedTuple):
 TOPIC_RULES: Final = TableRules(
     TOPICS_MAX,
     "ffff",
-    add=lambda one, other: tuple(map(add, one, other)),
-    append=lambda earlier, later: (*map(add, earlier[:-1], later), later[-1]),
+    add=lambda one, other: tuple(map(add, one, other, strict=False)),
+    append=lambda earlier, later: (*map(add, earlier[:-1], later, strict=False), later[-1]),
 )
 GROUP_RULES: Final = TableRules(
     GROUPS_MAX,
     "ffBB",
-    add=lambda one, other: (one[0] + other[0], *map(max, one[1:], other[1:])),
-    append=lambda earlier, later: tuple(map(max, earlier, later)),
+    add=lambda one, other: (one[0] + other[0], *map(max, one[1:], other[1:], strict=False)),
+    append=lambda earlier, later: tuple(map(max, earlier, later, strict=False)),
 )
 
 

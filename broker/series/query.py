@@ -7,7 +7,6 @@ import math
 from array import array
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from itertools import compress
-from typing import TypeAlias
 
 from broker.series.history import TIMING_TOLERANCE, Names, SeriesHistory
 from broker.series.period_values import GROUP_RULES, OTHERS, TOPIC_RULES, PeriodValues, Table, hash_name
@@ -15,7 +14,7 @@ from protocol.acls import CLUSTER_NAME, ResourceType
 from protocol.extensions.series_call import POINTS_KEPT, GroupValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
 from protocol.internal_topics import INTERNAL_TOPICS
 
-MayDescribe: TypeAlias = Callable[[ResourceType, str | None], bool]
+type MayDescribe = Callable[[ResourceType, str | None], bool]
 """Checks whether the caller may describe a resource. A name of None asks about all resources of the type."""
 
 
@@ -77,7 +76,7 @@ class _RowFilter:
             self.names[self._index_by_id[each]] for each in withheld_here & self._index_by_id.keys()
         }
         self.is_other = [self._takes_others and each not in self._known for each in ids]
-        self.is_selected = list(map(max, self.is_named, self.is_other))
+        self.is_selected = list(map(max, self.is_named, self.is_other, strict=False))
         if self._name is None:
             self.has_reached_limit = not self._known.issuperset(ids)
         else:

@@ -34,7 +34,7 @@ class SeriesRecorder:
         self._clock = clock
         self._loop = asyncio.get_running_loop()
         self._sampled_s = clock.monotonic()
-        self._steps: Generator[None, None, None] | None = None
+        self._steps: Generator[None] | None = None
         self._next_minute = 0
         """The number of the minute to record after the current sample is finished.
 
@@ -69,7 +69,7 @@ class SeriesRecorder:
         self._steps = self._record(ends_minute=is_on_time)
         self._run_slice(self._steps)
 
-    def _run_slice(self, steps: Generator[None, None, None]) -> None:
+    def _run_slice(self, steps: Generator[None]) -> None:
         is_over = True  # An exception ends only this sample.
         try:
             is_over = run_until(steps, self._clock, self._clock.monotonic() + SLICE_S)
@@ -80,7 +80,7 @@ class SeriesRecorder:
             else:
                 self._timer = self._loop.call_soon(self._run_slice, steps)
 
-    def _record(self, *, ends_minute: bool = False, is_last: bool = False) -> Generator[None, None, None]:
+    def _record(self, *, ends_minute: bool = False, is_last: bool = False) -> Generator[None]:
         before_s, self._sampled_s = self._sampled_s, self._clock.monotonic()
         # A very late timer means that the process was paused. It served nobody then, so that time would dilute rates.
         was_paused = (self._sampled_s - self._due_s) * 1000 > TIMING_TOLERANCE * self._history.interval_ms

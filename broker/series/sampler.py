@@ -116,7 +116,7 @@ class SeriesSampler:
                 elif partition.leader < 0 and self._node_id in partition.replicas:
                     size = math.nan
                 yield
-            has_moved = any(flags) if self._led is None else any(map(ne, flags, self._led.get(name, b"")))
+            has_moved = any(flags) if self._led is None else any(map(ne, flags, self._led.get(name, b""), strict=False))
             led.flags[name] = bytes(flags)
             if size := math.nan if has_moved and has_peers else size:
                 led.sizes[name] = size
@@ -139,7 +139,9 @@ class SeriesSampler:
         for name, stats in [*topics_stats.take_forgotten(), *topics_stats.by_name.items()]:
             consumed = stats.bytes_out - stats.debugging_bytes_out
             counts[stats] = stats.messages_in, stats.bytes_in, consumed, stats.replication_bytes_in
-            records, written, read, copied = map(sub, counts[stats], self._counts.get(stats, (0, 0, 0, 0)))
+            records, written, read, copied = map(
+                sub, counts[stats], self._counts.get(stats, (0, 0, 0, 0)), strict=False
+            )
             new = Candidate(TopicValues(records, written, read, 0), written + read + copied)
             if (known := found.get(name)) is not None:
                 new = Candidate(TOPIC_RULES.add(known.row, new.row), known.activity + new.activity)

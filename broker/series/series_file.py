@@ -8,7 +8,7 @@ version of it.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -17,7 +17,7 @@ from broker.series.period_values import PeriodValues
 from storage.disposable_file import DisposableFile
 from storage.files import Files
 
-Entry: TypeAlias = PeriodValues | Catalog
+type Entry = PeriodValues | Catalog
 
 VERSION: Final = 2
 

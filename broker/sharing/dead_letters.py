@@ -166,7 +166,7 @@ async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]
         find = partial(find_batches, log, search, readable_end(log, is_read_committed), source.dead_letter_gap_finder)
         try:
             found = await source.read_in_thread(partial(find, True))
-        except (ApiError, StorageError, OSError):
+        except ApiError, StorageError, OSError:
             index += 1
             continue
         for gap in (range(search.first_offset, found.first_offset), *found.gaps):

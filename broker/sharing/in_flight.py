@@ -15,7 +15,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 from broker.coordinator.share_state.values import StateBatch
 from broker.sharing.failed_jobs import FailedJobs
@@ -27,7 +27,7 @@ from protocol.errors import ApiError, ErrorCode
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgements."""
 _COUNT_MAX: Final = 2**31 - 1
-_Range: TypeAlias = tuple[int, int, int]
+type _Range = tuple[int, int, int]
 """A range of offsets with one type of acknowledgement: (first offset, last offset, type)."""
 
 

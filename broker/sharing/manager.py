@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from broker.environment.deferred import Deferred
 from broker.metadata.delta import MetadataDelta
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from broker.sharing.dead_letters import DeadLetterWriter
 
 
-PartitionErrors: TypeAlias = dict[PartitionId, ApiError | None]
+type PartitionErrors = dict[PartitionId, ApiError | None]
 
 
 class Acknowledgements(Deferred[PartitionErrors]):

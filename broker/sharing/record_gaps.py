@@ -10,14 +10,13 @@ checksum is verified first, so that damage is never mistaken for a gap.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeAlias
 
 from broker.sharing.acquisition import LogBatch
 from protocol.errors import ApiError, DecodeError
 from protocol.records.batch import iter_batches
 from protocol.wire import Buffer
 
-Read: TypeAlias = Callable[[int, int], Buffer | None]
+type Read = Callable[[int, int], Buffer | None]
 """A function that reads `size` bytes at a `position`. It returns None if it would have to wait for the disk."""
 
 
@@ -66,14 +65,14 @@ class GapFinder:
             raise BlockingIOError
         try:
             stored = next(iter_batches(data), None)
-        except (ApiError, DecodeError):
+        except ApiError, DecodeError:
             return None
         if stored is None or not stored.is_valid_crc():
             return None
         try:
             records = stored.records(self._max_decompressed_bytes) if batch.has_records else ()
             return _gaps_around((each.offset for each in records), batch.base_offset, batch.last_offset + 1)
-        except (ApiError, DecodeError):
+        except ApiError, DecodeError:
             return []  # It was stored like this, and any of its offsets may be a job.
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from broker.environment.deferred import Deferred
 from broker.sharing.acquisition import AcquireParams
@@ -20,9 +20,9 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.share_fetch import ShareFetchResponse
 
-PartitionId: TypeAlias = tuple[Uuid, int]
+type PartitionId = tuple[Uuid, int]
 PartitionData = ShareFetchResponse.PartitionData
-PartitionResponses: TypeAlias = dict[PartitionId, PartitionData]
+type PartitionResponses = dict[PartitionId, PartitionData]
 
 
 class FetchLimits(NamedTuple):

@@ -420,7 +420,7 @@ class SharePartition:
         end_offset = readable_end(replica_log, settings.is_read_committed)
         try:
             found = replica_log.read(offset, max_bytes, max_offset=end_offset, wait=False)
-        except (ApiError, StorageError, BlockingIOError):
+        except ApiError, StorageError, BlockingIOError:
             return max_bytes
         is_in_last_segment = found.number == len(found.segments) - 1
         return found.size if found.size and is_in_last_segment else max_bytes

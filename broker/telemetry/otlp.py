@@ -11,7 +11,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from itertools import islice
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from protocol.errors import DecodeError
 
@@ -21,8 +21,8 @@ _NO_VALUE: Final = 1
 """The OpenTelemetry flag that marks a data point as having no recorded value."""
 _VARINT_BYTES_MAX: Final = 10
 
-Value: TypeAlias = "int | memoryview"
-Attributes: TypeAlias = "dict[str, str]"
+type Value = int | memoryview
+type Attributes = dict[str, str]
 
 
 class Point(NamedTuple):
@@ -42,7 +42,7 @@ def read_points(data: bytes, points_max: int) -> list[Point]:
     """
     try:
         return list(islice(_points(memoryview(data)), points_max))
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         raise DecodeError("the metrics are truncated") from None
 
 

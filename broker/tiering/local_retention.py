@@ -85,7 +85,7 @@ class LocalRetention:
         try:
             due_end = await self._due_end(replica)
             checked_end, failure = await self._check_copies(replica, due_end)
-        except (ApiError, OSError, StorageError):
+        except ApiError, OSError, StorageError:
             return False  # The log was closed or its segments are not loaded, and the next retention check asks again.
         self._set_failure(replica, failure)
         if checked_end <= log.local_start_offset:

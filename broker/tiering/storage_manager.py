@@ -23,7 +23,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from broker.environment.environment import Environment
 from broker.environment.store_clients import CONCURRENCY, Lane, StoreClient
@@ -60,8 +60,6 @@ from storage.remote.upload_pacer import LimitUploads
 from storage.time_index import TimeIndex
 from storage.time_lookup import TimestampAndOffset
 from storage.transaction_index import AbortedTransaction, TransactionIndex
-
-T = TypeVar("T")
 
 _FIRST_CHECK_DELAY_S: Final = 1.0
 _LONGEST_CHECK_DELAY_S: Final = 10.0
@@ -180,7 +178,7 @@ class RemoteStorageManager:
         reader = await self._reader(segment)
         try:
             return await reader.read(offset, max_bytes, end_offset)
-        except (ApiError, CorruptObjectError):
+        except ApiError, CorruptObjectError:
             # No checksum covers the index, so it may have led into the middle of a batch.
             return await reader.without_index().read(offset, max_bytes, end_offset)
 
@@ -233,7 +231,7 @@ class RemoteStorageManager:
 
         return await self._indexes.get((segment.id, index_name), load)
 
-    async def _run_read(self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
+    async def _run_read[T](self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
         async with self._downloads:
             try:
                 return await self._run(job, Lane.READ, files)
@@ -241,7 +239,7 @@ class RemoteStorageManager:
                 # A new process can repeat the read at once, and the consumer notices nothing.
                 return await self._run(job, Lane.READ, files)
 
-    async def _run(self, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+    async def _run[T](self, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         try:
             return await self._client.run(self.settings.location, job, lane, files)
         except StoreError as error:

@@ -120,7 +120,7 @@ class StoreIdentity:
             return uuid_to_string(uuid_from_string((await self._storage.read_object(self._key)).decode()))
         except ObjectNotFoundError:
             return None
-        except (DamagedCopyError, ValueError):
+        except DamagedCopyError, ValueError:
             return ""
         except StoreAccessError:
             if self._known.store.id:

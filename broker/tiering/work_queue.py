@@ -7,14 +7,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Generic, TypeVar
 
 logger = logging.getLogger(__name__)
 
-K = TypeVar("K", bound=Hashable)
 
-
-class WorkQueue(Generic[K]):
+class WorkQueue[K: Hashable]:
     def __init__(self, name: str, step: Callable[[K], Awaitable[bool]], concurrency: Callable[[], int]) -> None:
         """Creates an empty queue. `step` does some work for a queued item, and returns whether that item needs another
         step.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Coroutine, Mapping, Sequence, Set
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from client.availability import stop_check
 from client.availability.rules import POLL_S, Liveness, PartitionState
@@ -21,8 +21,6 @@ from client.topics import all_topics
 from common.process_layout import is_in_same_service
 from protocol.extensions.node_health import HealthReport, HealthStatus
 from protocol.ids import TopicPartition
-
-T = TypeVar("T")
 
 MIN_ISR: Final = "min.insync.replicas"
 QUORUM_TIMEOUT_S: Final = 10.0
@@ -57,7 +55,7 @@ def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
     return _run(stop_check.collect(_AdminSource(client), nodes, is_in_same_service))
 
 
-def _run(work: Coroutine[object, None, T]) -> T:
+def _run[T](work: Coroutine[object, None, T]) -> T:
     """Runs a coroutine to its end without an event loop.
 
     This works because the async methods of `_AdminSource` make blocking calls, and never actually suspend.

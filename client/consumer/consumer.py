@@ -11,7 +11,7 @@ import math
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from client.addresses import Address
 from client.client import Client
@@ -28,8 +28,6 @@ from protocol.constants import EARLIEST, LATEST, READ_COMMITTED
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
-
-T = TypeVar("T")
 
 FETCH_BYTES: Final = 256 << 10
 """The size limit of one fetch from one broker. A larger batch still arrives whole."""
@@ -181,7 +179,7 @@ class Consumer:
         self._buffer.seek({**offsets, **times, **found})
         self._due["pause"] = 0.0
 
-    def poll(
+    def poll[T](
         self, convert: Callable[[TopicPartition, Record], T], timeout_s: float, min_bytes: int, max_bytes: int
     ) -> PollResult[T]:
         """Returns the next records. The positions move only when the caller passes the result to `advance`.
@@ -223,7 +221,7 @@ class Consumer:
     def state(self) -> object:
         return self._buffer.changes, self._subscription, self.last_error
 
-    def advance(self, result: PollResult[T]) -> None:
+    def advance[T](self, result: PollResult[T]) -> None:
         """Marks the records of a poll result as delivered."""
         self._buffer.advance(result)
 
@@ -404,7 +402,7 @@ class Consumer:
             except ClientError as error:
                 self._is_locked_out |= isinstance(error, LoginRefusedError)
 
-    def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> bool:
+    def _fill[T](self, result: PollResult[T], deadline: float, min_bytes: int) -> bool:
         """Fills a poll result with buffered and newly fetched records.
 
         Returns False, and empties the result, if a rebalance or a log truncation has made the records invalid

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Mapping
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from client.errors import ClientError, RefusedError
 from client.reader import Reader
@@ -18,8 +18,6 @@ from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, batches_of, next_offset, next_position
 from protocol.records.record import Record
-
-T = TypeVar("T")
 
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
@@ -64,7 +62,7 @@ class _PartitionState:
         """Whether fetching is paused for this partition. A poll resumes fetching once no records are buffered."""
 
 
-class PollResult(Generic[T]):
+class PollResult[T]:
     """The records of one poll. The consumer's positions move past them only when `advance` marks them as delivered."""
 
     def __init__(self, convert: Callable[[TopicPartition, Record], T], max_bytes: int) -> None:
@@ -151,7 +149,7 @@ class FetchBuffer:
         if not self._states:
             self.settle()
 
-    def begin(self, result: PollResult[T]) -> None:
+    def begin[T](self, result: PollResult[T]) -> None:
         """Fills a poll result with the buffered records."""
         self.has_moved = False
         for partition, state in self._states.items():
@@ -162,7 +160,7 @@ class FetchBuffer:
                 if not self._collect(result, state, fetched):
                     break
 
-    def fetch(self, result: PollResult[T], timeout_s: float) -> bool:
+    def fetch[T](self, result: PollResult[T], timeout_s: float) -> bool:
         """Adds the next fetch responses to a poll result. Returns whether there were any. Raises ClientError."""
         responses = self._reader.read(timeout_s)
         for fetched in responses:
@@ -180,7 +178,7 @@ class FetchBuffer:
                 self._collect(result, state, fetched)
         return bool(responses)
 
-    def advance(self, result: PollResult[T]) -> None:
+    def advance[T](self, result: PollResult[T]) -> None:
         """Moves the positions past the records of a poll result."""
         for partition, (state, offset, epoch) in result.ends.items():
             if self._states.get(partition) is state:
@@ -201,7 +199,7 @@ class FetchBuffer:
                 state.fetched = []
                 self._pause(partition, state)
 
-    def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
+    def _collect[T](self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
         """Adds one partition's fetched records to a poll result, and returns whether the poll can take more records.
 
         Returns False if the result is full, or if the records cannot be decoded or converted.
@@ -215,7 +213,7 @@ class FetchBuffer:
             return False
         return not result.is_full
 
-    def _handle_error(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
+    def _handle_error[T](self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
         partition, code = fetched.partition, fetched.error_code
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return  # The topic may be created later.
@@ -230,7 +228,7 @@ class FetchBuffer:
             text = f"Offset {fetched.start} is not in the log of {partition}: seek to another" if is_outside else None
             result.failure = RefusedError(code, text, "read", topic=partition.topic)
 
-    def _handle_truncation(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
+    def _handle_truncation[T](self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
         """Drops a partition's buffered records after a fetch has shown that the partition's log was truncated.
 
         The truncation may have cut the log below the consumer's position. With an offset reset policy, the position

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from itertools import cycle, groupby
-from typing import Final, TypeAlias
+from typing import Final
 
 from client.client import Client
 from client.errors import check
@@ -19,9 +19,9 @@ from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, Cons
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.versioned import encode_versioned
 
-Subscriptions: TypeAlias = Mapping[str, Collection[str]]
+type Subscriptions = Mapping[str, Collection[str]]
 """The subscribed topics of each group member, by member id."""
-Shares: TypeAlias = dict[str, list[TopicPartition]]
+type Shares = dict[str, list[TopicPartition]]
 
 
 class Subscription:

@@ -5,13 +5,9 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Hashable
-from typing import Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
 
-class Cache(Generic[K, V]):
+class Cache[K: Hashable, V]:
     """An LRU cache in which each entry has a weight. While the total weight exceeds `capacity`, the least recently used
     entries are dropped.
     """

@@ -32,7 +32,7 @@ def language_of(text: str) -> str | None:
         return PROTOBUF
     try:
         return _of_json(json.loads(bare))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         # The language's parser can locate the mistake.
         return next((language for word, language in _KEYWORDS.items() if f'"{word}"' in bare), None)
 

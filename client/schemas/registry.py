@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
 import msgspec
@@ -27,8 +27,6 @@ from protocol.extensions.audit_call import CLAIMED_NAME_HEADER
 if TYPE_CHECKING:
     from schemas import Schema
 
-K = TypeVar("K")
-T = TypeVar("T")
 
 AVRO: Final = "AVRO"
 JSON: Final = "JSON"
@@ -166,7 +164,7 @@ class Registry:
         """The registry's URL, without a password."""
         return self._transport.url
 
-    def map_by_key(self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
+    def map_by_key[K, T](self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
         """Calls `call` for each key, several at a time on separate connections, and returns the results by key.
 
         If calls fail, raises the error of the failed call that comes first in the order of `keys`.
@@ -384,7 +382,7 @@ class Registry:
     def unset_level(self, subject: str | None = None) -> None:
         self._change(object, "DELETE", _config(subject))
 
-    def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
+    def _delete[T](self, response_type: type[T], path: str, permanent: bool) -> T:
         """Sends a request that deletes a subject or a version.
 
         The registry refuses to delete a schema that other schemas refer to, but its error does not name those schemas.
@@ -415,17 +413,19 @@ class Registry:
             return {}
         try:
             self.may_change()
-        except (RegistryRefusedError, RegistryUnavailableError):  # Some registries answer an unknown path with HTML.
+        except RegistryRefusedError, RegistryUnavailableError:  # Some registries answer an unknown path with HTML.
             return {}
         return {CLAIMED_NAME_HEADER: quote(self._claimed_name, errors="replace")}
 
-    def _change(self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
+    def _change[T](
+        self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str
+    ) -> T:
         return self._send(response_type, method, path, body, fields, self._claim_headers)
 
-    def _ask(self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
+    def _ask[T](self, response_type: type[T], method: str, path: str, body: object = None, **fields: bool | str) -> T:
         return self._send(response_type, method, path, body, fields, {})
 
-    def _send(
+    def _send[T](
         self,
         response_type: type[T],
         method: str,

@@ -180,7 +180,7 @@ class Transport:
         if request.method != "DELETE" and (idle := self._take(endpoint)) is not None:
             try:
                 return self._send(idle, endpoint, request)
-            except (ConnectionError, ssl.SSLEOFError):
+            except ConnectionError, ssl.SSLEOFError:
                 pass
         return self._send(self._connection(endpoint), endpoint, request)
 
@@ -274,7 +274,7 @@ def _parse_response(status: int, data: bytes) -> Any:
     """
     try:
         response = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         response = None
     if status == http.client.NO_CONTENT or (status == http.client.OK and response is not None):
         return response

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from client.schemas.errors import SerializationError
 
@@ -22,9 +22,9 @@ ID_MAX: Final = 2**31 - 1
 HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 _GUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
-SchemaId: TypeAlias = int | str
+type SchemaId = int | str
 """A schema's numeric id or its GUID. A numeric id is unique within one schema context."""
-Headers: TypeAlias = Sequence[tuple[str, bytes | None]]
+type Headers = Sequence[tuple[str, bytes | None]]
 
 
 class Source(NamedTuple):

@@ -5,15 +5,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from client.client import Client
 from client.errors import ClientError, RefusedError, with_remedy
 from common.escaping import escape_lines
 from common.exits import FAILED, OK
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 class Attempts:
@@ -33,7 +29,7 @@ class Attempts:
         except RefusedError as error:
             self.fail(what, error)
 
-    def run_each(
+    def run_each[K, T](
         self, client: Client, operation: Callable[[K], list[T]], items: Iterable[K], name_of: Callable[[K], str] = str
     ) -> list[T]:
         """Runs the operation for all items concurrently, and returns the combined results of those that succeed."""

@@ -149,8 +149,8 @@ def _version_rows(registry: Registry, subject: str, options: argparse.Namespace)
     try:
         has_all = options.versions or options.deleted
         live = set(live_versions(registry, subject)) if options.deleted else None
-        for number in registry.versions(subject, deleted=options.deleted) if has_all else [LATEST]:
-            found = registry.version(subject, number, deleted=options.deleted)
+        for version in registry.versions(subject, deleted=options.deleted) if has_all else [LATEST]:
+            found = registry.version(subject, version, deleted=options.deleted)
             row = {"subject": subject, "version": found.version, "id": found.id, "type": found.schema_type}
             yield row if live is None else {**row, "deleted": found.version not in live}
     except RegistryRefusedError as error:
@@ -194,7 +194,7 @@ def _format_schema(definition: Definition) -> str:
     if definition.schema_type != PROTOBUF:
         try:
             return msgspec.json.format(definition.schema)
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             pass
     return definition.schema.rstrip("\n")
 

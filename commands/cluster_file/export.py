@@ -12,7 +12,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import yaml
 
@@ -53,7 +53,6 @@ from protocol.features import GROUP_VERSION
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
-T = TypeVar("T")
 _DENIED: Final = "No right to describe-configs on them"
 
 
@@ -102,7 +101,7 @@ class Exporter:
         text = yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
         return self._omissions.as_comments() + text
 
-    def _if_permitted(self, what: str, read: Callable[[], T], *, is_expressible: bool = True) -> T | None:
+    def _if_permitted[T](self, what: str, read: Callable[[], T], *, is_expressible: bool = True) -> T | None:
         """Returns the result of `read`. If the cluster denies it, notes that `what` is left out, and returns None."""
         try:
             return read()

@@ -12,7 +12,6 @@ import re
 import socket
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -41,7 +40,6 @@ from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.schema import Message
 
-M = TypeVar("M", bound=Message)
 NODE = Address("this node", 0)
 
 
@@ -54,7 +52,7 @@ def main() -> int:
             send_to_node(report)
     except EOFError:
         return 0
-    except (ConnectionError, NodeGoneError):
+    except ConnectionError, NodeGoneError:
         return 1
 
 
@@ -205,7 +203,7 @@ class _NodeClient(Client):
         self._unused = [connected]
         self._node_id = node_id
 
-    def ask(
+    def ask[M: Message](
         self, request: Message, response_type: type[M], to: int = ANYONE, *, newest: int | None = None, oldest: int = 0
     ) -> M:
         if to < 0 or to == self._node_id:

@@ -91,7 +91,7 @@ def _read_version(environment: Path) -> str | None:
     """Returns the version of Barnabas in a virtual environment, or None if its command no longer runs."""
     try:
         return run_tool(str(environment / "bin" / "barnabas"), "version").removeprefix("barnabas ").partition(" ")[0]
-    except (SetupError, OSError):
+    except SetupError, OSError:
         return None
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Iterable
 from pathlib import Path
-from typing import Annotated, Generic, Literal, TypeVar
+from typing import Annotated, Literal
 
 import msgspec
 
@@ -14,7 +14,6 @@ from config.definition import ConfigError
 from config.property_file import read_text
 from protocol.ids import TopicPartition
 
-T = TypeVar("T")
 Int32 = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
 
 
@@ -23,15 +22,12 @@ class PartitionEntry(msgspec.Struct):
     partition: Int32
 
 
-Entry = TypeVar("Entry", bound=PartitionEntry)
-
-
-class _PartitionFile(msgspec.Struct, Generic[Entry]):
+class _PartitionFile[Entry: PartitionEntry](msgspec.Struct):
     partitions: list[Entry]
     version: Literal[1] = 1
 
 
-def read_json(file: str, kind: type[T]) -> T:
+def read_json[T](file: str, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(read_text(Path(file)), type=kind)
     except ConfigError as error:
@@ -40,7 +36,7 @@ def read_json(file: str, kind: type[T]) -> T:
         raise ClientError(f"{file}: {error}") from None
 
 
-def read_partitions(file: str, entry: type[Entry]) -> dict[TopicPartition, Entry]:
+def read_partitions[Entry: PartitionEntry](file: str, entry: type[Entry]) -> dict[TopicPartition, Entry]:
     """Reads a JSON file with a `partitions` list, and returns its entries sorted by partition. Raises ClientError if
     the file is invalid.
     """

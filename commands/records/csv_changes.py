@@ -12,7 +12,7 @@ import codecs
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache, partial
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -31,7 +31,7 @@ _TEXT: Final = FieldType(Kind.STRING)
 _SIZED_NUMBERS: Final = NUMBERS - {Kind.INTEGER, Kind.NUMBER}
 
 
-Fields: TypeAlias = dict[str, msgspec.Raw]
+type Fields = dict[str, msgspec.Raw]
 """The JSON of each top-level field of a value, by name."""
 
 

@@ -234,7 +234,7 @@ def _convert(to_cell: Callable[..., str], *arguments: Iterable[object]) -> list[
     """Like `map`, but an error tells the row."""
     cells: list[str] = []
     try:
-        for cell in map(to_cell, *arguments):
+        for cell in map(to_cell, *arguments, strict=False):
             cells.append(cell)
     except ClientError as error:
         raise _UnprintableError(len(cells), str(error)) from None
@@ -267,7 +267,7 @@ def _fields_of(value: bytes | None) -> Fields:
     """
     try:
         fields = _FIELDS.decode(value.decode()) if value and value.lstrip().startswith(b"{") else {}
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return {}
     return fields if _RESERVED_NAMES.isdisjoint(fields) else {}
 

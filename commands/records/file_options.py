@@ -85,7 +85,7 @@ def _charset(text: str) -> str:
     try:
         b"\0\0\0\0".decode(text)  # It refuses codecs that are not for text.
         return codecs.lookup(text).name
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} is not an encoding such as windows-1252") from None
 
 
@@ -114,5 +114,5 @@ def _zone(text: str) -> tzinfo:
 
     try:
         return UTC if text.upper() in ("UTC", "Z") else ZoneInfo(text)
-    except (LookupError, ValueError, OSError):
+    except LookupError, ValueError, OSError:
         raise argparse.ArgumentTypeError(f"{text!r} is not a time zone such as UTC or Europe/Paris") from None

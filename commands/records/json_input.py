@@ -47,7 +47,7 @@ class JsonValues:
 def is_json(text: bytes) -> bool:
     try:
         _RAW.decode(text)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return False
     return True
 
@@ -144,5 +144,5 @@ def _key_of(value: bytes, key_field: str, number: int) -> bytes | None:
 def _fields_of(text: bytes) -> dict[str, Any]:
     try:
         return _FIELDS.decode(text)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return {}

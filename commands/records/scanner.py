@@ -11,7 +11,7 @@ import base64
 import binascii
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, count, repeat
-from typing import Final, Protocol, TypeAlias, TypeVar
+from typing import Final, Protocol
 
 from admin.json_lines import parse_json_data
 from admin.records import ProducerRecord
@@ -136,8 +136,7 @@ class MemorySource:
         return self._text[self._at :]
 
 
-_Step: TypeAlias = Callable[[_Input, _PartialRecord], None]
-_Parsed = TypeVar("_Parsed")
+type _Step = Callable[[_Input, _PartialRecord], None]
 
 
 def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
@@ -232,7 +231,7 @@ def _records(source: Source, steps: Sequence[_Step]) -> Iterator[ProducerRecord]
         yield record
 
 
-def _read(source: Source, number: int, parse: Callable[[_Input], _Parsed]) -> _Parsed | None:
+def _read[Parsed](source: Source, number: int, parse: Callable[[_Input], Parsed]) -> Parsed | None:
     """Reads one record with `parse`, and adds its number to any error. Returns None at the end of the input."""
     taken = _Input(source)
     try:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from admin.columns import FetchedRecords, Records
 from client.client import Client
@@ -23,8 +23,6 @@ from protocol.constants import EARLIEST, LATEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, batches_of
-
-T = TypeVar("T")
 
 TIMES: Final = Settings(request_timeout_s=5, keeps_trying=True)
 """The client settings for reading without a group: retry forever, in short attempts so that Ctrl-C is noticed."""
@@ -185,7 +183,7 @@ def _fetch_config(settings: Mapping[str, Any]) -> FetchConfig:
     )
 
 
-def _choice(settings: Mapping[str, Any], key: str, choices: Mapping[str, T]) -> T:
+def _choice[T](settings: Mapping[str, Any], key: str, choices: Mapping[str, T]) -> T:
     """Looks up the value of the setting `key` in `choices`, and returns the result.
 
     If the setting is absent, the first choice applies. Raises ClientError if the value is not among the choices.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from enum import StrEnum
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from client.errors import ClientError
 
@@ -67,7 +67,7 @@ class Headers(NamedTuple):
     """The template that is applied to each record header, or None for the default format `name=value,name=value`."""
 
 
-Part: TypeAlias = Text | Field | Headers
+type Part = Text | Field | Headers
 
 _ESCAPES: Final = {"n": b"\n", "r": b"\r", "t": b"\t", "0": b"\0", "\\": b"\\"}
 _HEXADECIMAL: Final = re.compile("x([0-9a-fA-F]{2})")

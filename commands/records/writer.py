@@ -110,7 +110,7 @@ class Writer:
         arguments = (topic, record.value, record.key, partition, self._callback, None, timestamp, headers)
         try:
             self._producer.produce(*arguments)
-        except (BufferError, library().KafkaException):
+        except BufferError, library().KafkaException:
             self._write_again(topic, arguments)
         self._pending += 1
         self.window.add(RECORD_OVERHEAD_BYTES + (size or record.count_bytes()))

@@ -69,5 +69,5 @@ def _unwrap_schema(text: str) -> Definition | None:
     """
     try:
         return None if language_of(text) else msgspec.json.decode(text, type=Definition)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None

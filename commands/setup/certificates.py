@@ -114,7 +114,7 @@ def _begin_certificate(
 ) -> x509.CertificateBuilder:
     """Returns a certificate builder with the validity period and the standard extensions already set.
 
-    Strict TLS implementations, such as the one in Python 3.13, require these extensions.
+    Strict TLS implementations, such as Python's, require these extensions.
     """
     is_authority = key is issuer_key
     usage = x509.KeyUsage(

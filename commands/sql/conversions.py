@@ -11,13 +11,13 @@ import re
 import struct
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec import Raw
 
 from schemas.field_types import INTEGERS, TIMES, FieldType, Kind
 
-Convert: TypeAlias = Callable[[Any], Any]
+type Convert = Callable[[Any], Any]
 
 _NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*|Infinity)|NaN", re.ASCII)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)

@@ -12,14 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple
 
 from schemas import InvalidValueError
 from schemas.avro.compatibility import PROMOTIONS
 from schemas.field_types import ELEMENT, FieldType, Kind
 
-T = TypeVar("T")
-Spellings: TypeAlias = Mapping[str, frozenset[str]]
+type Spellings = Mapping[str, frozenset[str]]
 """Maps each lower-case name to the spellings in which it occurs, such as `sold` to `Sold` and `SOLD`."""
 
 
@@ -28,7 +27,7 @@ def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
     return type_.members if type_.kind is Kind.UNION else {type_.label or type_.kind: type_}
 
 
-class _summary(Generic[T]):
+class _summary[T]:
     """A decorator like `cached_property`, for a property of `History` that summarizes one schema version and all newer
     ones.
 

@@ -157,7 +157,7 @@ class _Loader:
                 self._load_topics(client, context, query, files | parquet)
         try:
             self._db.sql(query.text)
-        except (duckdb.BinderException, duckdb.CatalogException):
+        except duckdb.BinderException, duckdb.CatalogException:
             self._db.execute(query.text)  # It fails too, and also quotes the place in the query.
             raise
         for path in context.types.types.keys() - context.types.used:

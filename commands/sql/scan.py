@@ -68,7 +68,7 @@ def describe_open_transactions(offsets: Offsets) -> str:
 
 def scan(
     client: Client, ranges: dict[TopicPartition, range], on_progress: Callable[[float], None]
-) -> Generator[FetchedRecords, None, None]:
+) -> Generator[FetchedRecords]:
     """Yields the committed records in the offset ranges.
 
     Raises ClientError if a range cannot be read completely, because the query's result would be wrong.

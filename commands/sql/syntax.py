@@ -12,13 +12,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import duckdb
 
 from client.errors import ClientError
 
-Node: TypeAlias = dict[str, Any]
+type Node = dict[str, Any]
 
 _NO_LIMIT: Final = 2**62
 _DASHED_TABLE: Final = re.compile(r"\b(?:from|join|describe|summarize)\s+(?:latest\.)?([\w.]+-[\w.-]+)", re.IGNORECASE)
@@ -164,7 +164,7 @@ class Query:
             return [self._count(self.text)] == limit
         except duckdb.BinderException:
             return False  # Or a later record may have a missing field.
-        except (duckdb.ConversionException, duckdb.InvalidInputException):
+        except duckdb.ConversionException, duckdb.InvalidInputException:
             return False  # Later records may give a column another type.
 
     def _count(self, text: str) -> int:

@@ -61,7 +61,7 @@ class Table:
         """
         try:
             return all(map(self._check, values))  # type: ignore[arg-type]  # None raises TypeError.
-        except (ValueError, TypeError, RecursionError):
+        except ValueError, TypeError, RecursionError:
             return False
 
     def inspect(self, value: Data) -> bool:
@@ -72,11 +72,11 @@ class Table:
             return False
         try:
             return bool(self._check(value))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass
         try:
             shapes.add_value(self.shape, _OBJECT.decode(value), self._context.usage)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             # Python writes NaN and Infinity, which are not JSON. DuckDB reads them like any other DOUBLE.
             if b"NaN" not in value and b"Infinity" not in value:
                 return False

@@ -7,14 +7,14 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from common.escaping import escape
 
 if TYPE_CHECKING:
     from commands.terminal.tables import Printer
 
-Row: TypeAlias = Mapping[str, object]
+type Row = Mapping[str, object]
 
 NOTHING: Final = "-"
 """A table's placeholder for a missing value."""
@@ -31,7 +31,7 @@ class Template(NamedTuple):
     text: str
 
 
-OutputFormat: TypeAlias = "OutputMode | Template"
+type OutputFormat = OutputMode | Template
 
 
 def cell_text(value: object) -> str:

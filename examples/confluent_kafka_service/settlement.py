@@ -39,5 +39,5 @@ class Settlement:
             if not amount.isdigit():
                 raise ValueError(f"{amount!r} is no amount")
             producer.commit_transaction()
-        except (KafkaException, ValueError):
+        except KafkaException, ValueError:
             producer.abort_transaction()

@@ -216,6 +216,8 @@ def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
         return FindingKind.NOTE, f"the records of a batch were not looked at: {error}"
     except DecodeError as error:
         return FindingKind.DAMAGE, f"a batch cannot be read: {error}"
-    if any(map(int.__ge__, deltas, deltas[1:])) or (deltas and not 0 <= deltas[0] <= deltas[-1] < offsets_count):
+    if any(map(int.__ge__, deltas, deltas[1:], strict=False)) or (
+        deltas and not 0 <= deltas[0] <= deltas[-1] < offsets_count
+    ):
         return FindingKind.DAMAGE, "the offsets of the records in a batch do not ascend within it"
     return None

@@ -180,7 +180,7 @@ def _read_partly(data: bytes) -> _Partial:
     node_id = values.get("node.id", values.get("broker.id", ""))
     try:
         directory_id = uuid_from_string(values["directory.id"])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         directory_id = None
     is_id = node_id.isdecimal() and node_id.isascii() and len(node_id) <= 10
     cluster_id = values.get("cluster.id", "")

@@ -45,7 +45,7 @@ def _start_download(request: Request, filled: Mapping[str, str]) -> Response:
     columns = parse_columns(request.query_params.get("columns", ""))
     write = partial(download.as_csv, columns=list(columns.values())) if is_csv else download.as_json
 
-    def pieces() -> Generator[bytes, None, None]:
+    def pieces() -> Generator[bytes]:
         with RequestContext(request, filled) as context:
             topic, search = topic_in(context), search_in(context, formats_in(context, has_defaults=False))
             for note in leaderless_notes(topic.leaderless):
@@ -69,7 +69,7 @@ def _start_download(request: Request, filled: Mapping[str, str]) -> Response:
     )
 
 
-async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: bool) -> AsyncIterator[bytes]:
+async def _stream(first: bytes, rest: Generator[bytes], *, is_csv: bool) -> AsyncIterator[bytes]:
     """Yields the chunks of a download.
 
     The download stops when the browser disconnects, even during a search that is finding no records.

@@ -36,5 +36,5 @@ def _parse_zone(zone: str) -> tzinfo | None:
         return UTC
     try:
         return datetime.strptime(zone, "%z").tzinfo if zone[0] in "+-" or zone == "Z" else ZoneInfo(zone)
-    except (ValueError, OSError, ZoneInfoNotFoundError):
+    except ValueError, OSError, ZoneInfoNotFoundError:
         raise ClientError(f"The time zone {zone!r} is not known: add an offset, as in 2026-01-31 09:30+01:00") from None

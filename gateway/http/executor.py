@@ -10,11 +10,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
-from typing import Final, TypeVar
+from typing import Final
 
 from client.errors import UnreachableError
-
-T = TypeVar("T")
 
 WAIT_S: Final = 10.0
 
@@ -37,7 +35,7 @@ class KeyedExecutor:
         self._wait_s = wait_s
         self._limits: dict[Hashable, _Limit] = {}
 
-    async def run(self, key: Hashable, work: Callable[[], T], user: str = "") -> T:
+    async def run[T](self, key: Hashable, work: Callable[[], T], user: str = "") -> T:
         """Runs blocking work on a thread, and returns its result.
 
         If this `user` already has too much work running with the same `key`, the call waits. It also waits if the user
@@ -45,7 +43,7 @@ class KeyedExecutor:
         """
         return await self.admit(key, lambda: self.on_thread(work), user)
 
-    async def admit(self, key: Hashable, work: Callable[[], Awaitable[T]], user: str = "") -> T:
+    async def admit[T](self, key: Hashable, work: Callable[[], Awaitable[T]], user: str = "") -> T:
         """Runs async work under the same limits as `run`. The work may call `on_thread`."""
         own = await self._acquire((user, key), self._per_key)
         try:
@@ -62,7 +60,7 @@ class KeyedExecutor:
     def close(self) -> None:
         self._threads.shutdown(wait=False)
 
-    def on_thread(self, work: Callable[[], T]) -> asyncio.Future[T]:
+    def on_thread[T](self, work: Callable[[], T]) -> asyncio.Future[T]:
         return asyncio.wrap_future(self._threads.submit(copy_context().run, work))
 
     async def _acquire(self, key: Hashable, count: int) -> _Limit:

@@ -62,7 +62,7 @@ async def form_of(request: Request, bytes_max: int = BODY_BYTES_MAX) -> dict[str
                 body += piece
                 if len(body) > bytes_max:
                     raise HTTPException(413, "The form is too large")
-    except (TimeoutError, ClientDisconnect):
+    except TimeoutError, ClientDisconnect:
         raise HTTPException(408, "The form did not arrive in time") from None
     try:
         fields = dict(parse_qsl(body.decode("ascii"), keep_blank_values=True, max_num_fields=FIELDS_MAX))

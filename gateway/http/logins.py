@@ -257,5 +257,5 @@ def _name_of(credentials: Credentials) -> str:
     try:
         claims = msgspec.json.decode(base64.urlsafe_b64decode(credentials.text.split(".")[1] + "=="))
         return str(claims["sub"])
-    except (ValueError, LookupError, TypeError, msgspec.DecodeError):
+    except ValueError, LookupError, TypeError, msgspec.DecodeError:
         return "token"  # It is no JWT, and only the cluster can read it.

@@ -10,9 +10,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable
 from hashlib import sha256
-from typing import Final, Generic, NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import Final, NamedTuple
 
 SESSIONS_MAX: Final = 1000
 """The maximum number of login sessions. If there are more, the least recently used session is ended."""
@@ -23,13 +21,13 @@ ATTEMPTS_S: Final = 60.0
 SOURCES_MAX: Final = 10_000
 
 
-class _Session(NamedTuple, Generic[T]):
+class _Session[T](NamedTuple):
     value: T
     begun_s: float
     used_s: float
 
 
-class Sessions(Generic[T]):
+class Sessions[T]:
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._sessions: OrderedDict[bytes, _Session[T]] = OrderedDict()

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -30,8 +30,6 @@ from gateway.rest.json_keys import JsonKeys
 from gateway.rest.settings import ProxySettings
 from gateway.rest.subjects import Subjects
 from protocol.message import EncodeError
-
-T = TypeVar("T")
 
 CALLERS_MAX: Final = 100
 """The maximum number of logins whose producers and schemas are cached.
@@ -111,7 +109,7 @@ class Caller:
         assert self._keys.are_normalized is not None
         return normalize if part == "key" and self._keys.are_normalized else compact
 
-    async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
+    async def run[T](self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
         """Runs blocking work on a thread.
 
         Each user can run only a limited number of tasks with the same `key` at once. Raises BusyError if the work has
@@ -180,7 +178,7 @@ class Call(NamedTuple):
     body: bytes
     base_url: str
 
-    def json(self, kind: type[T]) -> T:
+    def json[T](self, kind: type[T]) -> T:
         return decode_json(self.body, kind)
 
     def name(self, name: str) -> str:

@@ -22,7 +22,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from client.consumer.consumer import Consumer
 from client.settings import Settings
@@ -30,8 +30,6 @@ from gateway.http.api import ApiError
 from gateway.rest.errors import CONSUMER_EXISTS, CONSUMER_NOT_FOUND, KAFKA_RETRIABLE_ERROR, TOO_MANY
 from gateway.rest.settings import ProxySettings
 from gateway.rest.workers import Workers
-
-T = TypeVar("T")
 
 JOBS_MAX: Final = 100
 """The maximum number of requests that may be queued for one consumer instance."""
@@ -120,7 +118,7 @@ class Instance:
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)
 
-    def submit(self, job: Callable[[Consumer], T]) -> Future[T]:
+    def submit[T](self, job: Callable[[Consumer], T]) -> Future[T]:
         """Queues the function `job` to be called with the consumer, and returns a future for its result.
 
         Raises ApiError if the consumer is shutting down, or its queue is full.
@@ -135,7 +133,7 @@ class Instance:
         self._wake()
         return future
 
-    async def do(self, job: Callable[[Consumer], T]) -> T:
+    async def do[T](self, job: Callable[[Consumer], T]) -> T:
         """Calls the function `job` with the consumer, and returns its result.
 
         Raises ApiError, or any exception that `job` raises.

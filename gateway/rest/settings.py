@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from client.schemas import access
@@ -11,8 +11,6 @@ from client.schemas.transport import endpoints_of
 from client.settings import REGISTRY_URL
 from config.services import NORMALIZE_KEYS
 from protocol.records.compression import CompressionType
-
-T = TypeVar("T")
 
 INT_MAX: Final = 2**31 - 1
 TRUTHS: Final = {"true": True, "false": False}
@@ -83,7 +81,7 @@ def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
     )
 
 
-def word(key: str, text: str, words: Mapping[str, T]) -> T:
+def word[T](key: str, text: str, words: Mapping[str, T]) -> T:
     """Parses a property that allows a fixed set of values, ignoring case.
 
     `text` is the value of the property `key`, and `words` maps each allowed value to the result. Raises ClientError if

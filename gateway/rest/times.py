@@ -20,7 +20,7 @@ def milliseconds_of(time: str | int) -> int:
     """
     try:
         milliseconds = time if isinstance(time, int) else (datetime.fromisoformat(time) - EPOCH) // MILLISECOND
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         milliseconds = -1
     if not 0 <= milliseconds <= LATEST_MS:
         raise ApiError(UNPROCESSABLE, f"timestamp {time} must be like 2026-01-31T09:30:00Z, from 1970 on")

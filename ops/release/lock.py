@@ -15,7 +15,7 @@ from ops.release import ROOT
 LOCK_FILE = ROOT / "ops" / "docker" / "requirements.txt"
 EXTRAS = ("client", "zookeeper")
 """kafka-console-producer and kafka-console-consumer need librdkafka, and ZooKeeper's logins need pure-sasl."""
-_LINUX = {"sys_platform": "linux", "platform_machine": "x86_64", "python_version": "3.11"}
+_LINUX = {"sys_platform": "linux", "platform_machine": "x86_64", "python_version": "3.14"}
 
 
 def requirements() -> list[str]:
@@ -37,7 +37,7 @@ def unsatisfied(required: list[str], lock: str) -> list[str]:
 
 
 def main() -> int:
-    options = ["--universal", "--python-version=3.11", "--generate-hashes", "--no-annotate", "--quiet"]
+    options = ["--universal", "--python-version=3.14", "--generate-hashes", "--no-annotate", "--quiet"]
     command = [sys.executable, "-m", "uv", "pip", "compile", "-", *options, "--custom-compile-command=make lock"]
     command += [f"--output-file={LOCK_FILE}", *sys.argv[1:]]
     return subprocess.run(command, input="\n".join(requirements()), text=True, check=False).returncode

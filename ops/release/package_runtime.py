@@ -15,7 +15,7 @@ from ops.release import ReleaseError, package_licenses
 from ops.release.commands import run
 from ops.release.lock import LOCK_FILE
 
-PYTHON_VERSION = "3.13"
+PYTHON_VERSION = "3.14"
 GLIBC_MINOR = 28
 """The oldest glibc for which all libraries have wheels."""
 PYTHON = Path("python/bin/python3")

@@ -26,7 +26,6 @@ REPLACEMENTS: Final = {
         ),
         ("uvx --from git+URL barnabas", "uvx barnabas"),
         ("install --force .`", "install --force barnabas`"),
-        (" Debian 12's `pipx` needs a clone: use `pipx install .`\nthere.", ""),
         ("[Build it](#building-the-package) once", "[Download it]({repository}/releases)"),
         ("'.[sql,gssapi]'", "'barnabas[sql,gssapi]'"),
     ),

@@ -17,7 +17,7 @@ from ops.release import ReleaseError
 from ops.release.build import FIXTURE_TEST, START_TIMEOUT_S, check_version
 from ops.release.commands import run
 
-DEFAULT_IMAGE = "python:3.11-slim-bookworm"
+DEFAULT_IMAGE = "python:3.14-slim-trixie"
 READY = "Kafka Server started"
 _PATH = "/root/.local/bin:/root/tools/bin:/usr/local/bin:/usr/bin:/bin"
 

@@ -26,7 +26,7 @@ def java_string_hash(text: str) -> int:
     """Returns Java's String.hashCode of the text: a signed 32-bit hash of its UTF-16 code units."""
     value = 0
     if text.isascii() and len(text) <= len(_POWERS_OF_31):
-        value = sum(map(mul, text.encode()[::-1], _POWERS_OF_31)) & 0xFFFFFFFF
+        value = sum(map(mul, text.encode()[::-1], _POWERS_OF_31, strict=False)) & 0xFFFFFFFF
     else:
         data = text.encode("utf-16-be", "surrogatepass")
         for position in range(0, len(data), 2):

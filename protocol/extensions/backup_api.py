@@ -11,14 +11,12 @@ backup has an id, and two nodes exchange these ids when they connect (`broker/ne
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar, Final, TypeVar
+from typing import Annotated, ClassVar, Final
 
 import msgspec
 
 from protocol.errors import ApiError, ErrorCode
 from protocol.schema import Bytes, Int16, Message, request, response
-
-T = TypeVar("T")
 
 ADMIN_CALLS_CLIENT_ID: Final = "__barnabas_admin"
 """The client id for the calls of administrators (`admin/broker_calls.py`).
@@ -50,11 +48,11 @@ def read_call_tag(call: bytes) -> str:
     """
     try:
         return msgspec.msgpack.decode(call, type=_Tagged).type
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return ""
 
 
-def decode_call(call: bytes, call_type: type[T]) -> T:
+def decode_call[T](call: bytes, call_type: type[T]) -> T:
     """Decodes a call to the private API. Raises ApiError if it is not a valid `call_type`."""
     try:
         return msgspec.msgpack.decode(call, type=call_type)

@@ -68,5 +68,5 @@ def decode_details(content: bytes) -> GroupDetails:
     """Decodes the header. An unreadable one counts as missing, because the group works without it."""
     try:
         return msgspec.msgpack.decode(content, type=GroupDetails)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return NO_DETAILS

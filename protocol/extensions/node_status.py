@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
@@ -40,8 +40,6 @@ from protocol.extensions.tiering_status import (
     TieredPartition,
     VerifiedPart,
 )
-
-T = TypeVar("T")
 
 
 class Selection(Enum):
@@ -81,7 +79,7 @@ class Overflow(Enum):
 
 
 @dataclass(frozen=True)
-class Details(Generic[T]):
+class Details[T]:
     """The restricted part of a broker's status. A DescribeConfigs caller needs an additional permission to see it."""
 
     description: str
@@ -95,7 +93,7 @@ class Details(Generic[T]):
 
 
 @dataclass(frozen=True, eq=False)
-class Status(Generic[T]):
+class Status[T]:
     key: str
     """The DescribeConfigs key of the status. A key that ends with a dot is a prefix shared by several keys."""
     type: type[T]

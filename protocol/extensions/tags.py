@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TypeVar
 
 import msgspec
 
 from protocol.errors import DecodeError
 from protocol.extensions.serialization import to_msgpack
 from protocol.schema import Message
-
-T = TypeVar("T")
 
 
 class Tag(IntEnum):
@@ -59,7 +56,7 @@ def encode_tag(message: Message, tag: Tag, value: object) -> None:
     set_tag(message, tag, to_msgpack(value))
 
 
-def decode_tag(message: Message, tag: Tag, kind: type[T]) -> T | None:
+def decode_tag[T](message: Message, tag: Tag, kind: type[T]) -> T | None:
     data = read_tag(message, tag)
     try:
         return None if data is None else msgspec.msgpack.decode(data, type=kind)

@@ -11,7 +11,6 @@ This module also defines `Commit`, which identifies the records of a committed t
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TypeAlias
 
 import msgspec
 
@@ -116,7 +115,7 @@ class Call(msgspec.Struct, frozen=True, array_like=True):
     find: FindOutcomes | None = None
 
 
-CheckResult: TypeAlias = list[OpenTransaction] | None
+type CheckResult = list[OpenTransaction] | None
 """The open transactions that a `CheckPartitions` call found, or None if a partition is unavailable."""
 
 

@@ -10,12 +10,12 @@ looks healthy, but it cannot take part in the next election.
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 
 from protocol.extensions.tags import Tag, read_tag, set_tag
 from protocol.schema import Message
 
-Conditions: TypeAlias = tuple[Tag, ...]
+type Conditions = tuple[Tag, ...]
 
 _CONDITIONS: Final = (Tag.DISK_FULL, Tag.CERTIFICATE_EXPIRED, Tag.CERTIFICATE_EXPIRING)
 

@@ -24,7 +24,7 @@ Increase this number, here and in module.c, when a function of the extension is 
 """
 
 MISSING: Final = (
-    "the C extension is missing, so produce, fetch and compaction take more CPU time. To build it, install a C "
+    "the C extension is missing, so produce, fetch and compaction take more CPU time. To build it, install a C23 "
     "compiler and Python's headers (Debian: gcc python3-dev), and install Barnabas again"
 )
 

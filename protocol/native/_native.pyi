@@ -1,10 +1,10 @@
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from protocol.records.record import RawRecord
 from protocol.wire import Buffer
 
-Checksum: TypeAlias = Callable[[Buffer, int, int], int]
+type Checksum = Callable[[Buffer, int, int], int]
 
 edition: int
 has_crc_instructions: bool
@@ -58,17 +58,17 @@ def latest_records(
     /,
 ) -> tuple[int, int, int]: ...
 
-Produced: TypeAlias = tuple[bytes | str, int, int, int, int, int, int, tuple[int, int, int, int, int, int, int, int]]
+type Produced = tuple[bytes | str, int, int, int, int, int, int, tuple[int, int, int, int, int, int, int, int]]
 """Id or name of the topic, partition, codec, decompressed size, earliest timestamp, whether a record has no key, where
 the response has the offsets, and `storage.validation.NextBatch`. The size is 0 without compression, and -1 if nothing
 is known of the records."""
-Asked: TypeAlias = tuple[tuple[Any, int], int, int, int, int, int]
+type Asked = tuple[tuple[Any, int], int, int, int, int, int]
 """Id or name of the topic with the partition, leader epoch, offset, log start offset, maximum bytes, and last fetched
 epoch."""
-Fetch: TypeAlias = tuple[int, int, int, int, int, int, list[Asked], int, int, str]
+type Fetch = tuple[int, int, int, int, int, int, list[Asked], int, int, str]
 """Maximum wait in milliseconds, minimum and maximum bytes, isolation level, session id, epoch, partitions, replica id,
 replica epoch, and rack."""
-Fetched: TypeAlias = tuple[bytes | str, int, int, int, int, int, Any]
+type Fetched = tuple[bytes | str, int, int, int, int, int, Any]
 """Id or name of the topic, partition, high watermark, last stable offset, log start offset, size and records."""
 
 def read_produce(

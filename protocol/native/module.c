@@ -3,13 +3,11 @@
  * Each job has its own file. They are included below as one translation unit, so that the compiler inlines across them.
  * State that changes is kept only in objects that Python owns, except for a count of mappings in page_cache.c. The GIL is
  * held while parsing, which takes microseconds, and released around file and socket calls that may block.
- * ops/build_native.py builds it against the limited API of Python 3.11.
+ * ops/build_native.py builds it as C23, against the limited API of Python 3.14.
  */
 #define _GNU_SOURCE
-#define PY_SSIZE_T_CLEAN
-#define Py_LIMITED_API 0x030b0000
+#define Py_LIMITED_API 0x030e0000
 #include <Python.h>
-#include <structmember.h>
 #include <errno.h>
 #include <stdint.h>
 #include <string.h>
@@ -22,12 +20,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #endif
-
-/* Since 3.12 these macros take no reference, whatever Py_LIMITED_API says (CPython gh-134989). Python 3.11 needs one. */
-#undef Py_RETURN_NONE
-#undef Py_RETURN_TRUE
-#undef Py_RETURN_FALSE
-#undef Py_RETURN_NOTIMPLEMENTED
 
 /* Replaces *bytes by its first `size` bytes, or by NULL on failure. The stable ABI cannot resize in place. */
 static int truncate_bytes(PyObject **bytes, Py_ssize_t size)

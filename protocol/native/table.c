@@ -47,7 +47,7 @@ static Py_ssize_t find_slot(PyTypeObject *cls, const char *name)
     for (; cls != NULL; cls = PyType_GetSlot(cls, Py_tp_base)) {
         const PyMemberDef *member = PyType_GetSlot(cls, Py_tp_members);
         for (; member != NULL && member->name != NULL; member++)
-            if (member->type == T_OBJECT_EX && strcmp(member->name, name) == 0)
+            if (member->type == Py_T_OBJECT_EX && strcmp(member->name, name) == 0)
                 return member->offset;
     }
     PyErr_Format(PyExc_TypeError, "the field %s is not a slot", name);

@@ -9,7 +9,7 @@ Counterparts: java.util.regex.Pattern, as ListTransactions uses it, and com.goog
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import Final, TypeAlias
+from typing import Final
 
 from protocol.patterns.java_syntax import JavaParser
 from protocol.patterns.syntax import Anchor, Chars, Choice, Node, PatternError, Repeat, Sequence
@@ -18,8 +18,8 @@ PATTERN_LENGTH_MAX: Final = 4096
 STATES_MAX: Final = 50_000
 KNOWN_STEPS_MAX: Final = 1000
 
-_Condition: TypeAlias = "Chars | Anchor | None"
-_Steps: TypeAlias = dict[tuple[frozenset[int], str], frozenset[int]]
+type _Condition = Chars | Anchor | None
+type _Steps = dict[tuple[frozenset[int], str], frozenset[int]]
 """A cache of NFA transitions. It maps (set of current states, next character) to the set of next states."""
 
 

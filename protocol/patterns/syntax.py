@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from enum import Enum, auto
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 CODE_MAX: Final = 0x10FFFF
 DEPTH_MAX: Final = 100
 
-Ranges: TypeAlias = tuple[tuple[int, int], ...]
+type Ranges = tuple[tuple[int, int], ...]
 
 
 class PatternError(ValueError):
@@ -51,7 +51,7 @@ class Choice(NamedTuple):
     items: tuple[Node, ...]
 
 
-Node: TypeAlias = "Chars | Repeat | Sequence | Choice | Anchor"
+type Node = Chars | Repeat | Sequence | Choice | Anchor
 
 DIGIT: Final[Ranges] = ((0x30, 0x39),)
 LOWER: Final[Ranges] = ((0x61, 0x7A),)

@@ -112,7 +112,7 @@ class RecordBatch:
         ) = HEADER.unpack_from(buffer)
         self.buffer = buffer
         self.position = position
-        self.size = self.batch_length + LOG_OVERHEAD_BYTES
+        self.size: int = self.batch_length + LOG_OVERHEAD_BYTES
 
     @property
     def compression(self) -> int:

@@ -11,15 +11,15 @@ has a C version (see walk.py). Kafka's counterpart: DefaultRecord; KIP-82 (heade
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
 from protocol.errors import DecodeError
 from protocol.wire import Buffer, decode_varint, decode_varlong, encode_varint
 
-Header: TypeAlias = tuple[str, bytes | None]
-RawRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None, list[Header]]
+type Header = tuple[str, bytes | None]
+type RawRecord = tuple[int, int, bytes | None, bytes | None, list[Header]]
 """A decoded record as a tuple: offset delta, timestamp delta, key, value, headers."""
 
 NO_TIMESTAMP: Final = -1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from schemas.avro.binary import Input, Output, read_bytes, read_long, read_string
 from schemas.avro.encoder import FLOATS, Encoder
@@ -14,7 +14,7 @@ from schemas.errors import InvalidValueError, MismatchError
 from schemas.json_text import name_of_non_finite, shortest_float
 from schemas.limits import CHARACTERS_PER_PART, CONTAINER_PARTS, MAX_DEPTH, check_depth, too_many_parts
 
-Reader: TypeAlias = Callable[[Input, int], Any]
+type Reader = Callable[[Input, int], Any]
 
 
 class Decoder:

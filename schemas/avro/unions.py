@@ -17,7 +17,7 @@ import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any
 
 from schemas.avro.binary import Output, long_bytes
 from schemas.avro.logical import logical_type
@@ -25,8 +25,8 @@ from schemas.avro.types import Type
 from schemas.errors import MismatchError
 from schemas.json_values import NON_FINITE, is_number, keeps_digits
 
-Writer: TypeAlias = Callable[[Output, Any, int], None]
-_Fits: TypeAlias = dict[int, bytearray]
+type Writer = Callable[[Output, Any, int], None]
+type _Fits = dict[int, bytearray]
 """The encodings of one value, by union branch index. There is an entry for each branch that the value fits."""
 
 _NUMBERS = (int, float, Decimal)

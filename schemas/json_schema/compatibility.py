@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from itertools import chain
-from typing import Any, TypeAlias
+from typing import Any
 
 from schemas.errors import shown
 from schemas.json_schema.faults import Fault, Step, to_incompatibility
@@ -21,7 +21,7 @@ from schemas.json_schema.validation import exact
 from schemas.limits import MAX_INCOMPATIBILITIES, Walk, comparison_budget, finish
 from schemas.schema import Incompatibility, Sides
 
-Faults: TypeAlias = Walk[list[Fault]]
+type Faults = Walk[list[Fault]]
 
 _BOUNDS = {
     "string": ("maxLength", "minLength"),

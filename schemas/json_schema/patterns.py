@@ -108,7 +108,7 @@ class Matcher:
         try:
             if self._seconds_left > 0:
                 return pattern.compiled.search(text, timeout=self._seconds_left, concurrent=True) is not None
-        except (TimeoutError, MemoryError):
+        except TimeoutError, MemoryError:
             pass
         finally:
             self._seconds_left -= time.thread_time() - start

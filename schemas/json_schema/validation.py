@@ -9,7 +9,7 @@ import operator
 from collections.abc import Callable
 from decimal import Decimal
 from fractions import Fraction
-from typing import Any, TypeAlias
+from typing import Any
 
 from schemas import json_values
 from schemas.errors import MismatchError, shown
@@ -19,7 +19,7 @@ from schemas.json_schema.patterns import Matcher
 from schemas.limits import value_budget
 
 # The keys or indexes of the value that some keyword has looked at; None if no `unevaluated*` keyword asks.
-Seen: TypeAlias = set[str | int] | None
+type Seen = set[str | int] | None
 
 _IS: dict[str, Callable[[Any], bool]] = {
     "object": lambda value: isinstance(value, dict),

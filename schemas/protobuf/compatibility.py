@@ -10,7 +10,7 @@ detect a change of such a field's type, and they reject some harmless moves.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from schemas.errors import shown
 from schemas.limits import MAX_INCOMPATIBILITIES, Walk, comparison_budget, finish
@@ -18,8 +18,8 @@ from schemas.protobuf.elements import SCALARS, Block, Enum, Field, Message, Scop
 from schemas.protobuf.names import Declaration, Unit
 from schemas.schema import Incompatibility, Sides
 
-Faults: TypeAlias = Walk[list[Incompatibility]]
-Fields: TypeAlias = dict[int, tuple[Field, Block | None]]
+type Faults = Walk[list[Incompatibility]]
+type Fields = dict[int, tuple[Field, Block | None]]
 
 
 class _Type(NamedTuple):

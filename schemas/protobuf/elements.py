@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 MAX_NUMBER = 2**29 - 1
 # Each scalar type with its group. A field may change its type within a group, because the bytes stay readable.
@@ -25,9 +25,9 @@ class Word(NamedTuple):
     text: str
 
 
-Value: TypeAlias = "str | Word | list[Value] | dict[str, Value]"
+type Value = str | Word | list[Value] | dict[str, Value]
 # A name, or the numbers from the first to the last. A number alone has None as the last.
-Range: TypeAlias = str | tuple[int, int | None]
+type Range = str | tuple[int, int | None]
 
 
 class Option(NamedTuple):

@@ -27,7 +27,7 @@ def from_descriptor(data: bytes) -> File:
     try:
         count_parts(descriptor_pb2.FileDescriptorProto.DESCRIPTOR, data, MAX_VALUE_PARTS, "schema")
         return _file(descriptor_pb2.FileDescriptorProto.FromString(data))
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         raise InvalidSchemaError("The schema is neither a .proto file nor a FileDescriptorProto in base64.") from None
 
 

@@ -191,7 +191,7 @@ def _fill_from_text(message: Any, value: Any) -> None:
         if not isinstance(value, str) or _BEYOND_NANOS.search(value):
             raise ValueError
         message.FromJsonString(value)
-    except (ValueError, OverflowError, IndexError):
+    except ValueError, OverflowError, IndexError:
         name = message.DESCRIPTOR.name
         example = {"Timestamp": "2026-01-31T12:00:00Z", "Duration": "1.5s"}.get(name, "a.b,c")
         raise MismatchError(f"is not a {name} such as {example}", value) from None

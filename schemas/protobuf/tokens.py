@@ -10,10 +10,9 @@ from schemas.limits import Budget, checked_name
 
 MAX_TOKENS = 400_000
 
-# A word may have dashes, as in the parser of Confluent's registry. Before Python 3.11.5, a possessive group keeps the
-# characters of a last attempt that failed, unless its last alternative is `(?!)`.
+# A word may have dashes, as in the parser of Confluent's registry.
 _TOKEN = re.compile(
-    r"""(?:\s++|//[^\n\r]*+|/\*.*?\*/|(?!))*+
+    r"""(?:\s++|//[^\n\r]*+|/\*.*?\*/)*+
     (?: (?P<word>[\w.-]++(?:(?<=[\d.][eE])\+\d++)?)
       | (?P<string>"(?:[^"\\]++|\\.)*+"|'(?:[^'\\]++|\\.)*+')
       | (?P<sign>/\*|.)

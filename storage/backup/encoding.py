@@ -13,7 +13,7 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -22,9 +22,6 @@ from protocol.ids import Uuid
 from protocol.records.crc import crc32c
 from protocol.wire import Buffer
 from storage.backup.points import BACKUP_ID, Point, number_of
-
-T = TypeVar("T")
-P = TypeVar("P", bound=Point)
 
 FORMAT_VERSION: Final = 1
 """The format version of unencrypted backup objects. Encrypted objects use version 2 (envelope.py)."""
@@ -60,7 +57,7 @@ def decode_point(key: str, data: Buffer) -> Point:
     return decode_point_as(key, data, Point)
 
 
-def decode_point_as(key: str, data: Buffer, point_type: type[P]) -> P:
+def decode_point_as[P: Point](key: str, data: Buffer, point_type: type[P]) -> P:
     """Decodes a backup point into the class `point_type`.
 
     To avoid decoding every field, pass a subclass of `Point` that keeps some fields as raw bytes.
@@ -108,7 +105,7 @@ def _encode(kind: bytes, value: msgspec.Struct) -> bytes:
     return covered + CHECKSUM.pack(crc32c(covered))
 
 
-def _decode(kind: bytes, key: str, data: Buffer, value_type: type[T]) -> T:
+def _decode[T](kind: bytes, key: str, data: Buffer, value_type: type[T]) -> T:
     check_header(kind, key, data)
     covered = memoryview(data)[: -CHECKSUM.size]
     if crc32c(covered) != CHECKSUM.unpack_from(data, len(covered))[0]:

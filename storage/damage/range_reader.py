@@ -87,7 +87,7 @@ def read_digest(log: ReadableLog, start_offset: int, end_offset: int, max_bytes:
             check.collect_digests(part)
             if check.run().holes:
                 raise DecodeError("a batch is damaged")
-        except (OSError, ApiError, DecodeError):
+        except OSError, ApiError, DecodeError:
             if offset == start_offset:
                 return UnreadableRange(segment_end)
             break

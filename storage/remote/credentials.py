@@ -208,7 +208,7 @@ def read_aws_keys(path: str, profile: str) -> AwsKeys:
             parser.read_string("[properties]\n" + file.read())
     except OSError as error:
         raise StoreAccessError(f"cannot read the credentials in {path}: {error.strerror}") from None
-    except (configparser.Error, UnicodeError):
+    except configparser.Error, UnicodeError:
         # The parser's message would quote a line of the file.
         raise StoreAccessError(f"the credentials file {path} has a line that is not KEY=VALUE") from None
     section = parser[profile] if parser.has_section(profile) else parser["properties"]

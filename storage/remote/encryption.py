@@ -42,7 +42,7 @@ class SegmentCipher:
         view = memoryview(data)
         try:
             return self._aes.decrypt(view[:_IV_BYTES], view[_IV_BYTES:], self.encryption.aad)
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise CorruptObjectError(f"{key} was changed or damaged: it fails authentication") from None
 
 
@@ -75,7 +75,7 @@ def open_cipher(encryption: Encryption, key_pairs: tuple[KeyPair, ...], key: str
 def _decrypt_data_key(key_pair: KeyPair, encrypted: bytes) -> bytes | None:
     try:
         data_key: bytes = _rsa(key_pair.private_key_file).decrypt(encrypted)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None
     return data_key if len(data_key) == _KEY_BYTES else None
 
@@ -86,7 +86,7 @@ def _rsa(path: str) -> Any:
             key = _import_key(file.read())
     except OSError as error:
         raise StoreAccessError(f"cannot read the key file {path}: {error.strerror}") from None
-    except (ValueError, IndexError, TypeError):
+    except ValueError, IndexError, TypeError:
         raise StoreAccessError(f"{path} is not an RSA key in PEM format without a password") from None
     if key.size_in_bits() < _RSA_BITS_MIN:
         raise StoreAccessError(f"the RSA key in {path} has only {key.size_in_bits()} bits; use 2048 or more")

@@ -10,27 +10,24 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from storage.files import File, PositionalReader
 from storage.remote.errors import ChecksumRequiredError, LocalFileError, StoreError
 from storage.remote.object_store import ObjectStore
 
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
-
 READ_BYTES: Final = 1 << 20
 
 
-class StoreJob(Protocol[T_co]):
-    def run(self, store: ObjectStore, files: Sequence[File]) -> T_co:
+class StoreJob[T](Protocol):
+    def run(self, store: ObjectStore, files: Sequence[File]) -> T:
         """Does the job's work, and is called on a worker thread. `files` are the open files that the caller passed; the
         job must not close them.
         """
         ...
 
 
-def run_job(job: StoreJob[T], store: ObjectStore, files: Sequence[File]) -> T:
+def run_job[T](job: StoreJob[T], store: ObjectStore, files: Sequence[File]) -> T:
     """Runs a job, and turns every failure into a StoreError."""
     try:
         with suppress(ChecksumRequiredError):

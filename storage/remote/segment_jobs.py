@@ -8,7 +8,7 @@ import itertools
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from protocol.ids import uuid_to_string
 from protocol.records.batch import MAGIC_POSITION
@@ -53,7 +53,7 @@ that a lookup in a thinned index has to scan up to 256 KB of batches. The scan c
 downloaded in large blocks. The scanned batches are in a block that the fetch needs anyway.
 """
 
-Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
+type Index = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 
 _PART_BYTES: Final = 256 << 10
 """The size of the pieces of an upload. With pieces of 1 MiB, an upload to a folder took longer and more CPU time."""

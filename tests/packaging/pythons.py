@@ -2,8 +2,8 @@
 
     python -m tests.packaging.pythons [--only-oldest] [--tests PATH ...] [PYTHON ...]
 
-Without a PYTHON, the interpreters are found by name, such as `python3.12`. Each gets its own environment with the
-newest libraries. The oldest libraries were built for the oldest Python, 3.11, and are tested only with it.
+Without a PYTHON, the interpreters are found by name, such as `python3.15`. Each gets its own environment with the
+newest libraries. The oldest libraries were built for the oldest Python, 3.14, and are tested only with it.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 EXTRAS = PROJECT["project"]["optional-dependencies"]
-NAMES = tuple(f"python3.{minor}" for minor in range(11, 16))
-OLDEST = "3.11"
+NAMES = tuple(f"python3.{minor}" for minor in range(14, 16))
+OLDEST = "3.14"
 TESTS = (
     "tests/unit",
     "tests/features/clients/test_pythons.py",
@@ -30,7 +30,7 @@ TESTS = (
 
 
 def version(python: str) -> str:
-    """Returns the version, such as 3.12, or nothing if that Python is missing. A pyenv shim on the path may not
+    """Returns the version, such as 3.15, or nothing if that Python is missing. A pyenv shim on the path may not
     work."""
     program = "import sys; print('%d.%d' % sys.version_info[:2])"
     try:

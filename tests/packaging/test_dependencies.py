@@ -29,7 +29,7 @@ def test_a_dependency_without_a_wheel_excludes_no_other(
     system: str, has_client: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hooks = build_hooks()
-    monkeypatch.setattr(hooks, "sys_tags", lambda: [Tag("cp312", "cp312", system), Tag("py3", "none", "any")])
+    monkeypatch.setattr(hooks, "sys_tags", lambda: [Tag("cp314", "cp314", system), Tag("py3", "none", "any")])
     config = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
     metadata = {"version": "1.2.0"}
     hooks.MetadataHook(str(ROOT), config).update(metadata)

@@ -77,7 +77,7 @@ LINUX = System("Linux", "x86_64")
 def built_requirements(folder, system):
     """The dependencies of a wheel that an installer builds from the folder."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(tags, "sys_tags", lambda: [tags.Tag("cp311", "cp311", system.wheel_platform)])
+        patch.setattr(tags, "sys_tags", lambda: [tags.Tag("cp314", "cp314", system.wheel_platform)])
         return {Requirement(each) for each in WheelBuilder(str(folder)).metadata.core.dependencies}
 
 
@@ -190,7 +190,7 @@ def test_each_library_has_a_wheel(system, of_clone, uv):
 @pytest.mark.xdist_group("platforms")
 @pytest.mark.parametrize("system", [System("macOS", "aarch64", 12), System("Alpine", "x86_64")], ids=str)
 def test_the_check_finds_a_library_whose_wheels_are_for_other_systems(system, uv):
-    assert missing_wheels(uv, ["google-re2==1.1.20251105"], system, "3.13") == ["google-re2 1.1.20251105"]
+    assert missing_wheels(uv, ["google-re2==1.1.20251105"], system, "3.14") == ["google-re2 1.1.20251105"]
 
 
 def write_wheel(folder, requirements):

@@ -12,7 +12,7 @@ import random
 import time
 from collections.abc import Collection, Sequence
 from itertools import cycle
-from typing import Final, TypeVar
+from typing import Final
 
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, Uuid, uuid_to_string
@@ -25,7 +25,6 @@ from protocol.schema import Message
 from tests.faults.simulation.check_groups import EpochHistory
 from tests.support.wire import WireClient
 
-R = TypeVar("R", bound=Message)
 Address = tuple[str, int]
 
 GROUP: Final = "members"
@@ -106,7 +105,7 @@ class _Connection:
         self._brokers = cycle(rng.sample(brokers, len(brokers)))
         self._client: WireClient | None = None
 
-    async def ask(self, request: Message, version: int, answer: type[R]) -> R:
+    async def ask[R: Message](self, request: Message, version: int, answer: type[R]) -> R:
         try:
             if self._client is None:
                 await self._find()
@@ -125,7 +124,7 @@ class _Connection:
             self.close()
             self._client = WireClient(*await asyncio.open_connection(found.host, found.port))
 
-    async def _exchange(self, request: Message, version: int, answer: type[R]) -> R:
+    async def _exchange[R: Message](self, request: Message, version: int, answer: type[R]) -> R:
         assert self._client is not None
         return await self._client.ask(request, version, answer, "member")
 

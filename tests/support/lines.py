@@ -76,5 +76,5 @@ def _has(found: Any, expected: Any) -> bool:
             key in found and _has(found[key], each) for key, each in expected.items()
         )
     if isinstance(expected, list):
-        return len(found) == len(expected) and all(map(_has, found, expected))
+        return len(found) == len(expected) and all(map(_has, found, expected, strict=False))
     return bool(found == expected)

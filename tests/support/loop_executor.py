@@ -7,11 +7,9 @@ import random
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from broker.environment.environment import Executor
-
-T = TypeVar("T")
 
 POOL: Final = 4
 
@@ -37,7 +35,7 @@ class LoopExecutor:
         self._calls: deque[tuple[asyncio.Future[Any], Callable[[], Any]]] = deque()
         self._lanes: dict[str, LoopExecutor] = {}
 
-    def run(self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
+    def run[T](self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._calls.append((future, lambda: function(*arguments)))
         self._begin()

@@ -180,7 +180,7 @@ class NodeProxy:
                 self._proxies.links.discard(link)
                 for way in ways:
                     way.cancel()
-        except (OSError, asyncio.CancelledError):
+        except OSError, asyncio.CancelledError:
             pass  # the node is down, or all proxies are closed
         finally:
             for each in writers:
@@ -218,7 +218,7 @@ class _Link:
                 await self._proxies.passing(frame)
                 writer.write(size + body)
                 await writer.drain()
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             pass  # one side has disconnected
 
 

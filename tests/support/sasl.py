@@ -12,7 +12,7 @@ from functools import cache
 ITERATIONS = 4096
 HASHES = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
 
-Exchange = Generator[bytes, bytes, None]
+Exchange = Generator[bytes, bytes]
 """Yields the messages to send, and receives the responses."""
 
 

@@ -19,7 +19,7 @@ def can_mount() -> bool:
     try:
         with tempfile.TemporaryDirectory() as folder, small_disk(Path(folder), 1):
             return True
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
 
 

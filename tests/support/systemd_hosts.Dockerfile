@@ -1,5 +1,5 @@
 # A Debian server for systemd_hosts.py. The build's context has only requirements.txt and the wheel.
-ARG PYTHON_IMAGE=python:3.11-slim-bookworm
+ARG PYTHON_IMAGE=python:3.14-slim-trixie
 FROM ${PYTHON_IMAGE} AS server
 RUN apt-get update \
     && apt-get install -y --no-install-recommends curl dbus iproute2 openssl procps sudo systemd systemd-sysv \

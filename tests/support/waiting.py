@@ -5,9 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 DEADLINE_S = 120
 """The limit of every wait and timer that must not expire. Only a failing test takes that long."""
@@ -43,7 +40,7 @@ async def until(condition: Callable[[], object], what: str = IT) -> None:
         raise AssertionError(f"not within {DEADLINE_S} s: {what}") from None
 
 
-async def until_found(probe: Callable[[], Awaitable[T | None]]) -> T:
+async def until_found[T](probe: Callable[[], Awaitable[T | None]]) -> T:
     """Asks again until the answer is not None, and returns it."""
     async with asyncio.timeout(DEADLINE_S):
         while (found := await probe()) is None:
@@ -51,12 +48,12 @@ async def until_found(probe: Callable[[], Awaitable[T | None]]) -> T:
     return found
 
 
-def wait_until(condition: Callable[[], T | None], what: str = IT, deadline_s: float = DEADLINE_S) -> T:
+def wait_until[T](condition: Callable[[], T | None], what: str = IT, deadline_s: float = DEADLINE_S) -> T:
     """Blocks until other processes make the condition true, and returns its value."""
     return poll(condition, bool, what, deadline_s, pause_s=0.05)
 
 
-def poll(
+def poll[T](
     ask: Callable[[], T],
     is_done: Callable[[T], object],
     what: str = IT,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import socket
 import struct
-from typing import TypeVar
 
 from protocol.apis import request_header_version, response_header_version
 from protocol.errors import ErrorCode
@@ -16,8 +15,6 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import Message, decode, decode_prefix, encode
 from tests.support.waiting import DEADLINE_S
-
-R = TypeVar("R", bound=Message)
 
 
 def api_key(request: Message) -> int:
@@ -51,7 +48,9 @@ def _receive_exactly(connection: socket.socket, size: int) -> bytes:
     return bytes(data)
 
 
-def ask(bootstrap: str, request: Message, version: int, answer: type[R], *, timeout_s: float = DEADLINE_S) -> R:
+def ask[R: Message](
+    bootstrap: str, request: Message, version: int, answer: type[R], *, timeout_s: float = DEADLINE_S
+) -> R:
     host, port = bootstrap.rsplit(":", 1)
     with socket.create_connection((host, int(port)), timeout=timeout_s) as connection:
         connection.sendall(frame(request, version))
@@ -59,7 +58,7 @@ def ask(bootstrap: str, request: Message, version: int, answer: type[R], *, time
     return _decode_response(body, version, answer)
 
 
-def _decode_response(body: bytes, version: int, answer: type[R], correlation_id: int | None = None) -> R:
+def _decode_response[R: Message](body: bytes, version: int, answer: type[R], correlation_id: int | None = None) -> R:
     assert answer.SPEC.key is not None
     header, position = decode_prefix(ResponseHeader, response_header_version(answer.SPEC.key, version), body, 0)
     assert correlation_id in (None, header.correlation_id)
@@ -88,11 +87,13 @@ class WireClient:
         self.writer.write(frame(request, version, self._correlation_id, client_id))
         return self._correlation_id
 
-    async def receive(self, answer: type[R], version: int, correlation_id: int | None = None) -> R:
+    async def receive[R: Message](self, answer: type[R], version: int, correlation_id: int | None = None) -> R:
         async with asyncio.timeout(self._timeout_s):
             return _decode_response(await read_frame(self._reader), version, answer, correlation_id)
 
-    async def ask(self, request: Message, version: int, answer: type[R], client_id: str | None = "test") -> R:
+    async def ask[R: Message](
+        self, request: Message, version: int, answer: type[R], client_id: str | None = "test"
+    ) -> R:
         return await self.receive(answer, version, self.send(request, version, client_id))
 
     async def is_closed(self) -> bool:

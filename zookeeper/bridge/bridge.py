@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from threading import Event
-from typing import Final, TypeVar
+from typing import Final
 
 from client.client import Client
 from client.configs import BROKER, TOPIC, Resource, alter_configs
@@ -44,8 +44,6 @@ from zookeeper.bridge.topics import plan_topics
 from zookeeper.bridge.znode_watcher import ChangedZnodes, ZnodeWatcher
 from zookeeper.migration.znodes.configs import BROKER_CONFIGS, TOPIC_CONFIGS
 from zookeeper.migration.znodes.content import DEFAULT
-
-T = TypeVar("T")
 
 PAUSE_S: Final = 1.0
 SHARE_OF_TIME: Final = 10
@@ -210,7 +208,7 @@ class Bridge:
         try:
             self._watcher.poll()
             self._session.apply([*plan_brokers(nobody, self._watcher.tree, self._protocol, 0)], self._watcher.tree)
-        except (DisconnectedError, VersionConflictError):
+        except DisconnectedError, VersionConflictError:
             return
 
     def _report(self, text: str, *, is_news: bool = True) -> None:
@@ -226,7 +224,7 @@ def _changed_topics(cluster: Snapshot, last: Snapshot) -> set[str]:
     }
 
 
-def _different(now: Mapping[T, object], before: Mapping[T, object]) -> set[T]:
+def _different[T](now: Mapping[T, object], before: Mapping[T, object]) -> set[T]:
     return {name for name in now.keys() | before.keys() if now.get(name) != before.get(name)}
 
 

@@ -131,7 +131,7 @@ def noted_path(data: bytes) -> str | None:
     """
     try:
         note = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if isinstance(note, str):
         note = {"entity_path": f"topics/{note}"}

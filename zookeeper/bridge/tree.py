@@ -111,6 +111,6 @@ def content(data: bytes) -> dict[str, Any]:
     """Parses a znode's data as a JSON object. Anything else gives an empty dict, because tools may write anything."""
     try:
         value = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return value if isinstance(value, dict) else {}

@@ -142,7 +142,7 @@ class ZooKeeperConnection:
                     self._create(client, self._root + ROSTER, data)
                 else:
                     client.set_async(self._root + ROSTER, data, self._version).get(timeout=RESPONSE_TIMEOUT_S)
-            except (NodeExistsError, NoNodeError, BadVersionError):
+            except NodeExistsError, NoNodeError, BadVersionError:
                 return False
             return True
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from threading import Thread
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 POLL_INTERVAL_S: Final = 1.0
 HURRIED_S: Final = 0.2
@@ -211,7 +210,7 @@ def advice(given: Mapping[str, str], config: NodeConfig, roster: Roster) -> str:
     )
 
 
-async def _in_thread(work: Callable[..., T], *arguments: object) -> T:
+async def _in_thread[T](work: Callable[..., T], *arguments: object) -> T:
     """Runs a blocking function on a new thread, and returns its result.
 
     The thread is a daemon, so that a name lookup for a ZooKeeper host that no longer exists cannot delay the process's

@@ -16,7 +16,7 @@ metadata. If a topic is not in this metadata, the broker marks that topic's logs
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -74,7 +74,7 @@ class Stop(NamedTuple):
     reason: str
 
 
-Step: TypeAlias = KeepRoster | StandAside | Stop
+type Step = KeepRoster | StandAside | Stop
 
 
 def next_action(own: NodeState, view: View) -> Step:

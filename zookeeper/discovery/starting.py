@@ -10,7 +10,7 @@ a container's IP address.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -82,7 +82,7 @@ class Refuse(NamedTuple):
     delays: int = 0
 
 
-Decision: TypeAlias = FoundCluster | JoinCluster | Wait | Refuse
+type Decision = FoundCluster | JoinCluster | Wait | Refuse
 
 
 def decide(own: StartingNode, view: View) -> Decision:

@@ -17,7 +17,7 @@ def collect_facts(client: Client, group: Group) -> DeadLetterTopic | None:
     """
     try:
         name = topics_of_groups(client, [group.id]).get(group.id)
-    except (RefusedError, UnsupportedApiError):
+    except RefusedError, UnsupportedApiError:
         return None
     return None if name is None else check_topic(client, name)
 

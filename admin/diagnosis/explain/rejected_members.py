@@ -37,7 +37,7 @@ def collect_facts(client: Client, group: str, coordinator: int | None = None) ->
         entries = describe_configs(client, [broker], keys=[REFUSALS_KEY, ALL_KINDS_KEY]).get(broker, ())
         text = next((each.value for each in entries if each.name == REFUSALS_KEY), None)
         rows: list[Refusal] = read_report(msgspec.json.decode(text or "null") or [], list[Refusal]).value
-    except (RefusedError, UnsupportedApiError, msgspec.DecodeError):
+    except RefusedError, UnsupportedApiError, msgspec.DecodeError:
         return []
     found = []
     for row in sorted(rows, key=lambda each: each.last_age_s):

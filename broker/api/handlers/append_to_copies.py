@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -30,8 +30,6 @@ from protocol.extensions.migration_call import (
 from protocol.extensions.serialization import to_msgpack
 from storage.copied_batches import split_copied
 from storage.log import AppendInfo
-
-T = TypeVar("T")
 
 APPENDS_MAX: Final = 10_000
 TIMEOUT_MAX_MS: Final = 120_000
@@ -127,7 +125,7 @@ class _CopyLeader:
         self._check_end()
         return self._replica.log.append_as_follower(batches, leader_epoch=self._leader_epoch, now_ms=now_ms)
 
-    async def _change(self, work: Callable[[], T]) -> T:
+    async def _change[T](self, work: Callable[[], T]) -> T:
         try:
             return await self._replica.change_log(work)
         except Exception as error:

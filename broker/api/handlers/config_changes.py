@@ -12,7 +12,7 @@ import asyncio
 import inspect
 from collections import Counter
 from collections.abc import Callable, Generator, Mapping, Sequence
-from typing import Any, Final, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from msgspec.structs import replace
 
@@ -33,7 +33,7 @@ RESOURCES_AT_ONCE: Final = 100
 """The number of resources that are validated before the handler checks whether it should yield to the event loop."""
 
 
-BrokerChange: TypeAlias = AlterConfigsRequest.AlterConfigsResource | IncrementalAlterConfigsRequest.AlterConfigsResource
+type BrokerChange = AlterConfigsRequest.AlterConfigsResource | IncrementalAlterConfigsRequest.AlterConfigsResource
 
 
 class NamedResource(Protocol):

@@ -14,7 +14,7 @@ Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from broker.api.handlers.context import AnyContext
 from broker.security.origin import Origin
@@ -29,7 +29,7 @@ from protocol.schema import Message
 if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
 
-TokenRequest: TypeAlias = CreateDelegationTokenRequest | RenewDelegationTokenRequest | ExpireDelegationTokenRequest
+type TokenRequest = CreateDelegationTokenRequest | RenewDelegationTokenRequest | ExpireDelegationTokenRequest
 
 USER: Final = "User"
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.api.handlers.acls import check_filter
 from broker.api.handlers.context import AnyContext, HandlerResult
@@ -20,7 +20,7 @@ from protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsRes
 
 Resource = DescribeAclsResponse.DescribeAclsResource
 
-Pattern: TypeAlias = tuple[int, str, int]
+type Pattern = tuple[int, str, int]
 
 ACLS_AT_ONCE: Final = 1000
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.metadata.encoded import THINGS_AT_ONCE, encode_in_parts
@@ -21,7 +21,7 @@ from protocol.messages.describe_user_scram_credentials import (
 from protocol.sasl.scram import MECHANISMS_BY_TYPE
 
 Result = DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult
-Credentials: TypeAlias = Mapping[tuple[int, str], ScramCredential]
+type Credentials = Mapping[tuple[int, str], ScramCredential]
 Info = DescribeUserScramCredentialsResponse.CredentialInfo
 
 _MECHANISMS: Final = sorted(MECHANISMS_BY_TYPE)

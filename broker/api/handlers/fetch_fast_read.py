@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.environment.file_range import FileRange
@@ -28,7 +28,7 @@ TOPIC_ID_VERSION: Final = 13
 READ_AT_ONCE: Final = 200
 """The maximum number of partitions that a fetch reads in one event loop iteration."""
 
-Result: TypeAlias = "HandlerResult | Parts"
+type Result = HandlerResult | Parts
 
 
 def read_partitions(
@@ -104,7 +104,7 @@ def _read_older(
         if is_committed and log.aborted_in(found, offset, wait=False):
             return None
         return found.file, found.position, found.size, found.read_nowait() if found.size <= COPIED_BYTES_MAX else None
-    except (ApiError, StorageError, BlockingIOError):
+    except ApiError, StorageError, BlockingIOError:
         return None
 
 

@@ -188,7 +188,7 @@ def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) ->
         return params.min_bytes  # Any new record is enough, so the size is not needed.
     try:
         return readable_bytes(log, offset, partition_max, end_offset, params)
-    except (ApiError, StorageError, BlockingIOError):
+    except ApiError, StorageError, BlockingIOError:
         return params.min_bytes
 
 

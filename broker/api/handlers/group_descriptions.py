@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.coordinator.runtime.results import ResultOrFuture, map_result, query_in_batches
@@ -25,10 +25,7 @@ class _Described(Protocol):
     authorized_operations: int
 
 
-G = TypeVar("G", bound=_Described)
-
-
-def describe_visible_groups(
+def describe_visible_groups[G: _Described](
     request: _Request,
     context: RequestContext,
     describe: Callable[[Sequence[str]], ResultOrFuture[list[G]]],

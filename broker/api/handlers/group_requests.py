@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.groups.group import ClientInfo, GroupType
@@ -14,8 +14,6 @@ from protocol.java_address import java_address
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.share.requests import ShareRequests
-
-T = TypeVar("T")
 
 
 def client_of(context: RequestContext) -> ClientInfo:
@@ -55,7 +53,7 @@ async def require_share_state_topic(context: RequestContext) -> None:
         raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, reason)
 
 
-def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
+def with_offsets_topic[T](context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
     """Calls `act` once this broker's metadata has the topic `__consumer_offsets`, or after a short timeout.
 
     The wait matters just after the topic is created. Another broker may learn of the topic first, and tell a client

@@ -6,7 +6,7 @@ Counterpart: KafkaApis.handleAcknowledgements.
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.leaders import Leaders
@@ -21,7 +21,7 @@ from protocol.ids import Uuid
 from protocol.messages.share_acknowledge import ShareAcknowledgeRequest
 from protocol.messages.share_fetch import ShareFetchRequest
 
-ShareRequest: TypeAlias = ShareFetchRequest | ShareAcknowledgeRequest
+type ShareRequest = ShareFetchRequest | ShareAcknowledgeRequest
 
 MEMBER_ID_LENGTH_MAX: Final = 36
 _MOVED: Final = frozenset({ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH})

@@ -131,7 +131,7 @@ class EndOffsets:
         try:
             request = ListOffsetsRequest(replica_id=CONSUMER_ID, isolation_level=int(is_read_committed), topics=topics)
             response = await self.connections.to(leader).send(request, timeout_s=TIMEOUT_S)
-        except (ApiError, OSError, UnsupportedVersionError):
+        except ApiError, OSError, UnsupportedVersionError:
             return {}
         assert isinstance(response, ListOffsetsResponse)
         return {

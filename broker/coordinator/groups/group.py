@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum
 from functools import cached_property
-from typing import Any, Final, Generic, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 
 import msgspec
 
@@ -170,11 +170,7 @@ class GroupManager(Protocol):
     def hard_state(self) -> object: ...
 
 
-K = TypeVar("K", bound=GroupManager)
-G = TypeVar("G", bound=Group)
-
-
-class LazyGroupManager(Generic[K, G]):
+class LazyGroupManager[K: GroupManager, G: Group]:
     """A stand-in for the manager of a rarely used group type.
 
     The real manager is imported and created when the first record or request for that type arrives.

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 from operator import attrgetter
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -42,7 +42,7 @@ class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
     record_offset: int = -1
 
 
-Replaced: TypeAlias = dict[int, OffsetAndMetadata | None]
+type Replaced = dict[int, OffsetAndMetadata | None]
 """Maps the log offset of a commit's record to the value that it has replaced, or to None if there was none."""
 
 

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from broker.coordinator.groups.settings import StreamsSettings, Timings
 from broker.metadata.image import ConfigResourceType, MetadataImage
 from config.dynamic import ConfigLayers
-
-T = TypeVar("T")
 
 _GROUP: Final = ConfigResourceType.GROUP
 
@@ -32,7 +30,7 @@ class GroupTimings:
     def of_streams_group(self, group_id: str) -> StreamsSettings:
         return self._of(group_id, _streams)
 
-    def _of(self, group_id: str, make: Callable[[ConfigLayers, Mapping[str, str]], T]) -> T:
+    def _of[T](self, group_id: str, make: Callable[[ConfigLayers, Mapping[str, str]], T]) -> T:
         layers = self._layers()
         # A plain tuple equals the ConfigResource, and is much cheaper to create for every heartbeat.
         overrides = self._image().configs.resources.get((_GROUP, group_id))  # type: ignore[call-overload]

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.members import COOPERATIVE_ASSIGNOR
@@ -37,7 +37,7 @@ again after the rebalance.
 OFFSETS_PER_CHECK_MAX: Final = 1000
 """The maximum number of empty partitions whose start offsets are committed together, in a single batch."""
 
-FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
+type FindEmpty = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
 """A function that finds the empty partitions among the given ones. It returns a future with their start offsets."""
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.group import OffsetCommitValue
@@ -20,7 +20,7 @@ RECORD_OVERHEAD_BYTES: Final = 21  # a record's length, attributes, deltas and c
 HEADER_OVERHEAD_BYTES: Final = 6  # the lengths of a short name and of the content
 BASE_SEQUENCE: Final = 0  # Kafka's coordinators write this with and without a producer id.
 
-Batch: TypeAlias = tuple[Sequence[CoordinatorRecord], bytes]
+type Batch = tuple[Sequence[CoordinatorRecord], bytes]
 
 
 def batches_of(

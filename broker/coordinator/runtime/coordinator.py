@@ -9,7 +9,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -31,16 +31,13 @@ from protocol.coordinator.partitioning import partitioner
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
-S = TypeVar("S", bound=CoordinatorShard)
-T = TypeVar("T")
-
 LISTED_AT_ONCE: Final = 1000
 """How many groups or transactional ids a listing request handles in one iteration of the event loop."""
 
 logger = logging.getLogger(__name__)
 
 
-class CoordinatorRuntime(Generic[S]):
+class CoordinatorRuntime[S: CoordinatorShard]:
     """A coordinator's runtime for one internal topic. It holds a shard for each partition that this node leads.
 
     One runtime serves any kind of shard: groups on `__consumer_offsets`, transactions on `__transaction_state`, and so
@@ -118,7 +115,7 @@ class CoordinatorRuntime(Generic[S]):
         """Returns the loaded shards, for example for metrics. The caller must not change them."""
         return [context.shard for context in self.contexts.values() if context.shard is not None]
 
-    def perform(
+    def perform[T](
         self,
         partition: int,
         name: str,
@@ -183,7 +180,7 @@ def _not_started(entity: str) -> int:
     raise AssertionError("the number of partitions is unknown while the coordinator is not active")
 
 
-class Coordinator(Generic[S]):
+class Coordinator[S: CoordinatorShard]:
     def __init__(
         self,
         topic: str,
@@ -238,7 +235,7 @@ class Coordinator(Generic[S]):
 
     # ---- routing to the shards
 
-    def perform_on(
+    def perform_on[T](
         self,
         partition: int,
         name: str,
@@ -262,7 +259,7 @@ class Coordinator(Generic[S]):
         result: ResultOrFuture[T] = reply.result
         return result
 
-    async def _list_from_shards(
+    async def _list_from_shards[T](
         self,
         name: str,
         ids_of: Callable[[S], Iterator[str]],
@@ -298,7 +295,7 @@ class Coordinator(Generic[S]):
                 await asyncio.sleep(0)
         return ErrorCode.NONE, items
 
-    def _list_from_shard(
+    def _list_from_shard[T](
         self, partition: int, name: str, operation: Operation[S, list[T]]
     ) -> ResultOrFuture[tuple[ErrorCode, list[T]]]:
         deferred = Deferred[tuple[ErrorCode, list[T]]]()

@@ -12,7 +12,7 @@ import logging
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
 from broker.coordinator.runtime.shard import CoordinatorShard
@@ -41,7 +41,7 @@ KEYS_MAX: Final = 50_000
 20 MB.
 """
 
-LatestRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None]
+type LatestRecord = tuple[int, int, bytes | None, bytes | None]
 """A key's latest record, as (offset, timestamp, value, content of the header `topicId` or `groupDetails`)."""
 
 IS_COMPILED: Final = hasattr(_native, "latest_records")

@@ -15,7 +15,7 @@ Kafka's counterparts: PartitionWriter, CoordinatorPartitionWriter, CoordinatorLo
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.ids import TopicPartition
@@ -23,7 +23,7 @@ from protocol.schema import Buffer
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
 from storage.transaction_index import AbortedTransaction
 
-HighWatermarkListener: TypeAlias = Callable[[TopicPartition, int, int], None]
+type HighWatermarkListener = Callable[[TopicPartition, int, int], None]
 """Called with (partition, leader epoch, high watermark) on the event loop, perhaps from within `append`."""
 
 

@@ -5,15 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass, field
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
 from broker.coordinator.runtime.shard import CoordinatorShard, ShardTimers
 from broker.coordinator.runtime.timers import AlarmClock
 from broker.environment.environment import Clock
 from protocol.ids import TopicPartition
-
-S = TypeVar("S", bound=CoordinatorShard)
 
 LOADS_MAX: Final = 4
 """The maximum number of shards that load concurrently.
@@ -53,7 +51,7 @@ class RuntimeSettings:
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class RuntimeContext(Generic[S]):
+class RuntimeContext[S: CoordinatorShard]:
     settings: RuntimeSettings
     make_shard: Callable[[TopicPartition, ShardTimers], S]
     writer: PartitionWriter

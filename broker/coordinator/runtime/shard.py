@@ -15,7 +15,7 @@ counterparts: CoordinatorShard, CoordinatorResult, CoordinatorPlayback.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import Generic, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import NamedTuple, Protocol
 
 import msgspec
 
@@ -24,14 +24,12 @@ from protocol.errors import ErrorCode
 from protocol.schema import Buffer
 from storage.producer_entry import VerificationGuard
 
-T = TypeVar("T")
-
-OnDone: TypeAlias = Callable[[ErrorCode, int], None]
+type OnDone = Callable[[ErrorCode, int], None]
 """A callback for the end of an operation, given (error, now_ms). The error is NONE if the operation's records are
 committed.
 """
 
-TimerKey: TypeAlias = tuple[str, ...]
+type TimerKey = tuple[str, ...]
 
 
 class EncodedRecords(msgspec.Struct):
@@ -50,7 +48,7 @@ class EncodedRecords(msgspec.Struct):
     """
 
 
-class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
+class CoordinatorResult[T](msgspec.Struct, eq=False):
     """The result of an operation on a shard: a reply, and the records to append.
 
     A client must not act on uncommitted state. So `waits_for_commit_of` names the groups or transactional ids whose
@@ -77,7 +75,7 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     """Whether the reply waits until the records that the shard has loaded are committed, even if it names no id."""
 
 
-def reply_to_read(reply: T, not_found: Iterable[str] = ()) -> CoordinatorResult[T]:
+def reply_to_read[T](reply: T, not_found: Iterable[str] = ()) -> CoordinatorResult[T]:
     """Returns the result of a read that does not wait for the shard's own pending writes.
 
     Monitoring needs answers most when a follower is down and nothing can be committed. Lists and descriptions may
@@ -118,7 +116,7 @@ class TransactionMarker(msgspec.Struct, frozen=True):
     transaction_version: int = 0
 
 
-TimedOperation: TypeAlias = Callable[[int], CoordinatorResult[None]]
+type TimedOperation = Callable[[int], CoordinatorResult[None]]
 """A shard operation that runs when a timer fires. Its argument is now_ms."""
 
 NOTHING: CoordinatorResult[None] = CoordinatorResult(None, waits_for_commit_of=())

@@ -11,19 +11,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers, TimerKey
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
 
-T = TypeVar("T")
-
 ENTRIES_PER_SLICE: Final = 1000
 REMOVALS_PER_SLICE: Final = 100
 
 
-class Sweep(Generic[T]):
+class Sweep[T]:
     def __init__(
         self,
         timers: ShardTimers,

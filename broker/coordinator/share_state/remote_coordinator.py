@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from broker.coordinator.share_state.messages import request_of, results_in
 from broker.coordinator.share_state.values import Call, SharePartitionKey, StateResult, refusal
@@ -22,7 +22,7 @@ logger = logging.getLogger(__name__)
 
 NO_RESPONSE: Final = refusal(ErrorCode.NETWORK_EXCEPTION)
 
-_Calls: TypeAlias = dict[SharePartitionKey, tuple[Call, Callable[[StateResult], None]]]
+type _Calls = dict[SharePartitionKey, tuple[Call, Callable[[StateResult], None]]]
 
 
 class CoordinatorConnection(Protocol):

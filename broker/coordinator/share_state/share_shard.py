@@ -9,7 +9,7 @@ Counterpart: ShareCoordinatorShard.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -41,7 +41,7 @@ from protocol.schema import Buffer
 
 DONE: Final = StateResult()
 
-DeleteRecords: TypeAlias = Callable[[int, int], bool]
+type DeleteRecords = Callable[[int, int], bool]
 """A function `(offset, synced_offset)` that deletes the log's records below `offset`, provided that all records below
 `synced_offset` are on disk. The function returns False if they are not on disk yet.
 """

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 from protocol.coordinator.partitioning import partition_for
 from protocol.errors import ErrorCode
@@ -117,7 +117,7 @@ class ReadSummary(NamedTuple):
     pass
 
 
-Call: TypeAlias = Initialize | Read | Write | Delete | ReadSummary
+type Call = Initialize | Read | Write | Delete | ReadSummary
 
 
 class Persister(Protocol):

@@ -14,7 +14,6 @@ Counterpart: TransactionCoordinator.
 from __future__ import annotations
 
 from collections.abc import Callable, Set
-from typing import TypeAlias
 
 from broker.coordinator.transactions.transaction import (
     EPOCH_BUMP_VERSION,
@@ -35,8 +34,8 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 
-TakeProducerId: TypeAlias = Callable[[], int | None]
-Decision: TypeAlias = Transaction | ErrorCode
+type TakeProducerId = Callable[[], int | None]
+type Decision = Transaction | ErrorCode
 
 
 def init_producer_id(

@@ -146,7 +146,7 @@ class OpenTransactions:
         )
         outcomes = [Outcome.ABORT_AND_FENCE] * len(asked)
         for reply in replies:
-            outcomes = list(map(max, outcomes, reply.outcomes or [Outcome.RETRY] * len(asked)))
+            outcomes = list(map(max, outcomes, reply.outcomes or [Outcome.RETRY] * len(asked), strict=False))
         return outcomes
 
     def _loss_epoch(self, replica: Replica, found: OpenTransaction) -> int | None:

@@ -138,7 +138,7 @@ class PartitionChecks:
         try:
             response = await self._connections.to(broker_id).send(request, timeout_s=CALL_TIMEOUT_S)
             return decode_tag(response, Tag.TRANSACTION_CALL, Reply) or Reply()
-        except (OSError, ApiError, DecodeError, UnsupportedVersionError):
+        except OSError, ApiError, DecodeError, UnsupportedVersionError:
             return Reply()
 
     def check_here(self, call: CheckPartitions) -> ResultOrFuture[CheckResult]:

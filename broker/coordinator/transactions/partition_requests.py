@@ -8,7 +8,7 @@ inner part of KafkaApis.handleAddPartitionsToTxnRequest.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
@@ -26,7 +26,7 @@ CLIENT_TRANSACTION_VERSION: Final = 0
 BROKER_TRANSACTION_VERSION: Final = 2
 """The transaction.version assumed for a producer when a broker adds partitions on its behalf."""
 
-Errors: TypeAlias = Mapping[TopicPartition, ErrorCode]
+type Errors = Mapping[TopicPartition, ErrorCode]
 
 
 class PartitionRequests:

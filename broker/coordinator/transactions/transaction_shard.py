@@ -25,7 +25,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
 from functools import partial
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -74,8 +74,6 @@ from protocol.messages.describe_transactions import DescribeTransactionsResponse
 from protocol.messages.list_transactions import ListTransactionsResponse
 from protocol.records.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
 from protocol.schema import Buffer
-
-T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
@@ -415,7 +413,7 @@ class TransactionShard:
     def _record(self, transaction: Transaction) -> CoordinatorRecord:
         return record_of(transaction, self._transaction_version())
 
-    def _record_decision(self, transaction: Transaction, reply: T) -> CoordinatorResult[T]:
+    def _record_decision[T](self, transaction: Transaction, reply: T) -> CoordinatorResult[T]:
         transactional_id = transaction.transactional_id
         return CoordinatorResult(
             reply, [self._record(transaction)], on_done=lambda error, _: self._on_decided(transactional_id, error)
@@ -601,7 +599,7 @@ class TransactionShard:
         return transaction is not None and transaction.has_expired(now_ms, self._settings.id_expiration_ms)
 
 
-def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
+def _reply_from_memory[T](transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
     """Builds the result of an operation that writes no record.
 
     If one of `errors` is fatal for the producer, this broker confirms that it is still the coordinator before it

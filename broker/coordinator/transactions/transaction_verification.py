@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Coroutine, Mapping
 from enum import Enum
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 import msgspec
 
@@ -50,7 +50,7 @@ class VerificationResult(msgspec.Struct, frozen=True):
     guards: Mapping[TopicPartition, VerificationGuard]
 
 
-Verifying: TypeAlias = VerificationResult | Coroutine[Any, Any, VerificationResult]
+type Verifying = VerificationResult | Coroutine[Any, Any, VerificationResult]
 
 
 class Verifier(Protocol):

@@ -45,7 +45,7 @@ class AddressQuota:
         changed = [entity for entity in delta.client_quotas_delta.changes if entity[0][0] == IP]
         return work_on_changes(self._change(changed, image), len(changed), self._clock)
 
-    def _change(self, changed: Iterable[QuotaEntity], image: MetadataImage) -> Generator[None, None, None]:
+    def _change(self, changed: Iterable[QuotaEntity], image: MetadataImage) -> Generator[None]:
         names = False
         for entity in changed:
             ((_, host),) = entity
@@ -67,7 +67,7 @@ class AddressQuota:
         """
         try:
             (address,) = addresses_of(host, only_literal=True)
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             limits, key, is_name = self._limits_of_names, host, True
         else:
             limits, key, is_name = self._limits, address, False

@@ -17,7 +17,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 TURN_WAIT_MAX_S: Final = 30.0
 """The longest time that the rate limit may delay a new connection. It equals the clients' default
@@ -58,10 +58,7 @@ class QuotaConnection(Protocol):
     is_admitted: bool
 
 
-G = TypeVar("G", bound=QuotaConnection)
-
-
-class ConnectionQuota(Generic[G]):
+class ConnectionQuota[G: QuotaConnection]:
     def __init__(self, limits: ConnectionLimits) -> None:
         self.limits = limits
         self.is_open = True

@@ -64,7 +64,7 @@ class Exchange:
                 response = await self._connection.send(BarnabasBackupRequest(call=to_msgpack(call)))
         except UnsupportedVersionError:
             raise NoComparisonError(Omission.UNSUPPORTED) from None
-        except (OSError, ApiError):
+        except OSError, ApiError:
             raise NoComparisonError(Omission.UNREACHABLE) from None
         assert isinstance(response, BarnabasBackupResponse)
         try:

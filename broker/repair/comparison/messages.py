@@ -8,7 +8,7 @@ computed must never change.
 from __future__ import annotations
 
 from enum import IntEnum, StrEnum
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 import msgspec
 
@@ -18,7 +18,7 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRan
 
 QUERIES_MAX: Final = 200
 
-_Offset: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
+type _Offset = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 
 class QueryKind(IntEnum):
@@ -109,7 +109,5 @@ class KeptDigests(msgspec.Struct, frozen=True, array_like=True, tag="kept", gc=F
     digests: LogDigests | None
 
 
-Result: TypeAlias = (
-    NotInSync | TryLater | Bounds | RemovedRecord | KeptDigests | RangeDigest | RangeRecords | UnreadableRange
-)
+type Result = NotInSync | TryLater | Bounds | RemovedRecord | KeptDigests | RangeDigest | RangeRecords | UnreadableRange
 """The result of one comparison query. A reply is a list with one result per query."""

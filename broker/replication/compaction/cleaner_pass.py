@@ -13,7 +13,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -34,7 +34,6 @@ from storage.segment_replacement import SegmentReplacement, load_cleaned
 if TYPE_CHECKING:
     from broker.replication.replica_manager import ReplicaManager
 
-T = TypeVar("T")
 
 ABORT_CHECK_S: Final = 1.0
 """How often a running compaction pass checks whether it is still needed."""

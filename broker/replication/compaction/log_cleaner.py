@@ -548,6 +548,6 @@ def _inspect_logs(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replic
     for replica in replicas:
         try:
             inspections.append((replica, _Inspection(replica.log, now_ms)))
-        except (OSError, ApiError, StorageError):
+        except OSError, ApiError, StorageError:
             continue  # The log was closed or deleted meanwhile; otherwise its next reader gets the same error.
     return inspections

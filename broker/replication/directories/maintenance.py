@@ -275,6 +275,6 @@ def _with_old_segments(replicas: Sequence[Replica], now_ms: int) -> list[Replica
         try:
             if replica.log.has_old_segments(now_ms):
                 old.append(replica)
-        except (OSError, ApiError, StorageError):
+        except OSError, ApiError, StorageError:
             continue  # The log was closed or deleted meanwhile, or the loop will meet the same.
     return old

@@ -18,12 +18,10 @@ import math
 from collections import deque
 from collections.abc import Callable
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple
 
 from broker.environment.environment import Clock, Executor, ThreadWaits
 from storage.disk_timer import DiskTimer
-
-T = TypeVar("T")
 
 SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
@@ -49,7 +47,7 @@ STRETCH_S: Final = 0.005
 loop.
 """
 
-ReadWaits: TypeAlias = Callable[[], ThreadWaits]
+type ReadWaits = Callable[[], ThreadWaits]
 """A function that returns the calling thread's wait counters. They show whether a write waited for the disk or a CPU.
 """
 
@@ -79,7 +77,7 @@ class SlowDirectories:
         """
         self.slow: dict[str, float] = {}
 
-    def time_write(self, log_dir: str, write: Callable[[], T]) -> T:
+    def time_write[T](self, log_dir: str, write: Callable[[], T]) -> T:
         """Runs a write on the event loop, and records how long it took.
 
         The fast paths time their own writes. All other writes on the event loop use this method.

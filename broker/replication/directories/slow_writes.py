@@ -12,7 +12,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from broker.replication.directories.slow_directories import DirectoryThread, WorkResult
 from broker.replication.partition import Partition
@@ -20,8 +20,6 @@ from protocol.errors import ApiError, ErrorCode
 from storage.log import AppendInfo, Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
 from storage.validation import AppendOrigin, ValidatedAppend
-
-T = TypeVar("T")
 
 WRITES_AT_ONCE: Final = 64
 
@@ -106,7 +104,7 @@ class WriteQueue:
         else:
             work()
 
-    def run(self, work: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
+    def run[T](self, work: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
         """Runs `work` on the log directory's thread, once no write is in progress. `work` has exclusive use of the log.
         `done` gets the result before anything else can use the log.
         """

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import MutableMapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.environment.time_slicing import group_by, slices
 from broker.replication.follower.copy_progress import CopyProgress
@@ -47,7 +47,7 @@ regularly limits the memory that expired producers use.
 """
 PARTITIONS_PER_REQUEST: Final = 100
 
-_Result: TypeAlias = DescribeProducersResponse.PartitionResponse
+_Result = DescribeProducersResponse.PartitionResponse
 
 
 class CopiedProducers:

@@ -307,7 +307,7 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
         if tier is None or params.is_from_follower:
             return params.min_bytes
         return params.min_bytes * tier.fetches.is_ready(replica, requested.fetch_offset, params.is_read_committed)
-    except (ApiError, StorageError, BlockingIOError):
+    except ApiError, StorageError, BlockingIOError:
         return params.min_bytes
 
 
@@ -339,7 +339,7 @@ def warm_up(cold: list[DiskLookup]) -> None:
         try:
             if found := each.read(each.log, each.offset, each.max_bytes, max_offset=each.max_offset):
                 each.log.aborted_in(found, each.offset)
-        except (ApiError, StorageError):
+        except ApiError, StorageError:
             continue
 
 

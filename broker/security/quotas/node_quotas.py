@@ -41,7 +41,7 @@ class NodeQuotas:
         changed = delta.client_quotas_delta.changes.keys()
         return work_on_changes(self._change(changed, image), len(changed), self._clock)
 
-    def _change(self, changed: Iterable[QuotaEntity], image: MetadataImage) -> Generator[None, None, None]:
+    def _change(self, changed: Iterable[QuotaEntity], image: MetadataImage) -> Generator[None]:
         for entity in changed:
             quotas = image.client_quotas.entities.get(entity, {})
             for quota in self.all:

@@ -22,7 +22,7 @@ import logging
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Set
 from itertools import islice
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from broker.api.handlers.list_offsets import PARTITIONS_AT_ONCE
 from broker.environment.environment import Clock
@@ -45,9 +45,9 @@ WAIT_S: Final = 2.0
 AGAIN_S: Final = 30.0
 LOG_INTERVAL_S: Final = 300.0
 
-Ends: TypeAlias = dict[str, dict[int, int]]
+type Ends = dict[str, dict[int, int]]
 """The high watermarks of partitions, by topic and partition."""
-Partitions: TypeAlias = Mapping[str, Set[int]]
+type Partitions = Mapping[str, Set[int]]
 """Sets of partition numbers, by topic name."""
 
 

@@ -15,14 +15,12 @@ import math
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from itertools import accumulate
 from operator import add
-from typing import Final, TypeVar
+from typing import Final
 
 from broker.environment.counters import BOUNDS_S, DurationHistogram
 from broker.environment.environment import Clock
 from broker.web.metrics.aliases import Alias
 from broker.web.metrics.table import METRICS, Metric
-
-T = TypeVar("T")
 
 SLICE_S: Final = 0.003
 PAGE_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -69,7 +67,7 @@ class Slices:
         if self._clock.monotonic() - self._begun_s >= SLICE_S:
             await self.wait_for(asyncio.sleep(SLICE_S))
 
-    async def wait_for(self, others: Awaitable[T]) -> T:
+    async def wait_for[T](self, others: Awaitable[T]) -> T:
         """Ends the current time slice, awaits `others`, and begins a new slice. Returns the result of `others`.
 
         The CPU time that other tasks use during the wait is not added to `worked_s`.
@@ -173,7 +171,7 @@ class Columns:
             return
         for family, column in zip(self._families, zip(*self._rows, strict=True), strict=True):
             texts = {value: f" {value:d}\n" for value in set(column)}
-            family.lines += map(add, self._labels, map(texts.__getitem__, column))
+            family.lines += map(add, self._labels, map(texts.__getitem__, column), strict=False)
             family.fold()
         self._labels.clear()
         self._rows.clear()

@@ -84,5 +84,5 @@ def _broker_row(client: Client, broker: Broker) -> Row:
 def _quorum(client: Client) -> tuple[Quorum, dict[int, list[str]]] | None:
     try:
         return describe_quorum(client, of_controllers=False)
-    except (RefusedError, UnsupportedApiError):
+    except RefusedError, UnsupportedApiError:
         return None  # ZooKeeper clusters have no quorum, and the user may not be authorized.

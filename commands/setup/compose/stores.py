@@ -93,7 +93,7 @@ def _read_key(file: Path) -> ec.EllipticCurvePrivateKey:
         raise SetupError(f"the CA's key, {file}, is missing")
     try:
         key = load_pem_private_key(file.read_bytes(), None)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise SetupError(f"{file} is damaged or encrypted") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise SetupError(f"{file} is not an EC key: issue the certificates with ops/certificates.sh")

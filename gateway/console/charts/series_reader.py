@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from admin.diagnosis.snapshot import Broker
 from admin.series import ClusterSeries, Value
@@ -21,8 +21,6 @@ from gateway.console.charts.table import Metric
 from gateway.console.charts.trend import WINDOW_MINUTES, LagHistory
 from gateway.console.cluster_view import ClusterView
 from protocol.extensions.series_call import GROUPS_MAX, MINUTES, TOPICS_MAX, ReadSeries, SeriesReply
-
-T = TypeVar("T")
 
 ENTRIES_MAX: Final = 8
 THREADS_MAX: Final = 8
@@ -111,7 +109,7 @@ class SeriesReader:
             span.window_ms,
         )
 
-    def _read(
+    def _read[T](
         self,
         cluster: ClusterView,
         call: ReadSeries,

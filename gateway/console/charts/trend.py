@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from statistics import linear_regression
-from typing import Final, TypeAlias
+from typing import Final
 
 from admin.diagnosis.rates import GroupLag
 from protocol.extensions.group_lag import Progress
@@ -28,7 +28,7 @@ NOISE_S: Final = 10.0
 """A lag may vary by the records that arrive in this time. It is twice the clients' default interval of commits."""
 NOISE_RECORDS_MIN: Final = 10
 
-LagHistory: TypeAlias = Sequence[tuple[float, float]]
+type LagHistory = Sequence[tuple[float, float]]
 """A group's lag over time, as (seconds, lag) pairs, oldest first."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -12,7 +12,7 @@ from client.errors import ClientError
 from client.schemas.decoder import without_branch_names
 from common.digits import is_digits
 
-Path: TypeAlias = tuple[str | None, ...]
+type Path = tuple[str | None, ...]
 """A parsed JSON path, as a tuple of field names and array indexes. None is `[*]`, which selects all elements."""
 
 COLUMNS_MAX: Final = 12
@@ -20,10 +20,9 @@ STRING: Final = r'"(?:[^"\\]|\\.)*+"'
 NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d{1,9})?", re.ASCII)
 """Matches a JSON number. Digits with leading zeros, such as a postal code, do not match and count as text."""
 _WORD: Final = r"""[^\s.,\[\]()=<>!&|*~"']++"""
-# Atomic groups, because a possessive repeat of a group keeps a partial match before Python 3.11.5 (gh-106052).
-_NAME: Final = rf"{_WORD}(?>(?: {_WORD})*)"
+_NAME: Final = rf"{_WORD}(?: {_WORD})*+"
 _BRACKETS: Final = rf"\[(?:\d{{1,9}}|\*|{STRING})\]"
-PATH: Final = re.compile(rf"(?:\.?{_NAME}|\.?{_BRACKETS})(?>(?:\.{_NAME}|{_BRACKETS})*)")
+PATH: Final = re.compile(rf"(?:\.?{_NAME}|\.?{_BRACKETS})(?:\.{_NAME}|{_BRACKETS})*+")
 _STEP: Final = re.compile(rf"{_BRACKETS}|{_NAME}")
 _COLUMN: Final = re.compile(rf"\s*({PATH.pattern})\s*(?:,|\Z)")
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw] | list[msgspec.Raw])

@@ -130,7 +130,7 @@ def shown(
     if is_spread and not is_cut and text[:1] in ("{", "["):
         try:
             return Preview("json", _escape_layout(msgspec.json.format(text, indent=2)), len(data))
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             pass
     return Preview("text", _escape_layout(text) if is_spread else escape(text), len(data), is_cut)
 

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple
 
 from common.digits import without_separators
 
-T = TypeVar("T")
-
-Columns: TypeAlias = Mapping[str, Callable[[T], object]]
+type Columns[T] = Mapping[str, Callable[[T], object]]
 
 PAGE_ROWS: Final = 100
 
 
-class ListPage(NamedTuple, Generic[T]):
+class ListPage[T](NamedTuple):
     """One page of a list."""
 
     rows: Sequence[T]
@@ -27,7 +25,7 @@ class ListPage(NamedTuple, Generic[T]):
     """The sort column; a leading dash means descending."""
 
 
-def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
+def paginate[T](things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
     """Filters and sorts `things` as the URL's `query` says, and returns the requested page of the list.
 
     `columns` are the sortable columns. The first column must be the item's name, because the query parameter `q`

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -18,8 +18,6 @@ from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_named, context_of, joined, within
 from schemas import InvalidSchemaError
 from schemas.protobuf.enum_order import with_zero_first
-
-T = TypeVar("T")
 
 CONTEXT: Final = "context"
 TAKES_NEW_FIELDS: Final = "confluent-accept-unknown-properties"
@@ -99,7 +97,7 @@ class Call:
     def schema_request(self) -> RegisterSchemaRequest:
         return decode_json(self.body, RegisterSchemaRequest)
 
-    def page(self, items: Iterable[T], usual_limit: int | None = None) -> list[T]:
+    def page[T](self, items: Iterable[T], usual_limit: int | None = None) -> list[T]:
         offset, limit = self.request.number("offset", 0), self.request.number("limit", -1)
         if not 0 <= offset <= NUMBER_MAX:
             raise ApiError(400, f"offset={offset} must be from 0 to {NUMBER_MAX}")

@@ -54,7 +54,7 @@ def identity_at(url: str, is_eligible: bool) -> Identity:
 def identity_in(metadata: bytes) -> Identity | None:
     try:
         return msgspec.json.decode(metadata, type=Identity)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return None
 
 

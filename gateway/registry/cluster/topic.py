@@ -14,7 +14,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from client.client import Client
 from client.configs import TOPIC, Resource, alter_configs, describe_configs
@@ -34,8 +34,6 @@ from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.fetched import Fetched
 from protocol.records.record import Record
-
-T = TypeVar("T")
 
 POLL_MS: Final = 2000
 PIECE_BYTES: Final = 1 << 20
@@ -161,7 +159,7 @@ class SchemasTopic:
 
         return self._retry(lambda: self._at_leader(attempt))
 
-    def _retry(self, attempt: Callable[[], T]) -> T:
+    def _retry[T](self, attempt: Callable[[], T]) -> T:
         def once() -> T:
             try:
                 return attempt()
@@ -172,7 +170,7 @@ class SchemasTopic:
 
         return self._client.retry(once)
 
-    def _at_leader(self, attempt: Callable[[int, Uuid], T]) -> T:
+    def _at_leader[T](self, attempt: Callable[[int, Uuid], T]) -> T:
         try:
             return attempt(*self._locate())
         except ClientError:

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from client.errors import UnreachableError
 from gateway.registry.cluster.store import ReadPosition, Store
@@ -25,8 +25,6 @@ from gateway.registry.cluster.topic import SchemasTopic
 from gateway.registry.state.records import NOOP, Key, Outcome, TopicRecord, encode_key
 from gateway.registry.state.state import State
 from protocol.records.record import Record, increment_sequence
-
-T = TypeVar("T")
 
 BATCH_BYTES: Final = 256 << 10
 """The size limit of a record batch. Larger changes are split, so that they fit the topic's `max.message.bytes`."""
@@ -44,7 +42,7 @@ class Writer:
         self._store = store
         self._is_leader = is_leader
 
-    def write(self, decide: Callable[[State], Outcome[T]], until_s: float) -> T:
+    def write[T](self, decide: Callable[[State], Outcome[T]], until_s: float) -> T:
         """Makes one change to the registry, and returns the response for the client.
 
         `decide` gets the current state, and returns the records to write and the response. This method writes the

@@ -11,14 +11,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from itertools import chain
-from typing import Final, Literal, TypeAlias, TypeVar
+from typing import Final, Literal
 
 import msgspec
 
 from gateway.http.api import ApiError
 from gateway.registry.state.errors import INVALID_RULE_SET
 
-Scalar: TypeAlias = str | int | float | bool
+type Scalar = str | int | float | bool
 """The JSON values that Confluent's registry accepts in place of a string."""
 VERSION_PROPERTY: Final = "confluent:version"
 _RULE_NAME: Final = re.compile(r"[^\W\d][\w-]{0,63}")
@@ -129,10 +129,7 @@ def _merge_rules(old: list[Rule], new: list[Rule]) -> list[Rule]:
     return [rule for rule in old if rule.name not in names] + new
 
 
-C = TypeVar("C", Metadata, RuleSet)
-
-
-def merge_layers(*layers: C | None) -> C | None:
+def merge_layers[C: (Metadata, RuleSet)](*layers: C | None) -> C | None:
     """Merges metadata or rule sets, with later layers overriding earlier ones. Returns None if every layer is None."""
     merged = None
     for layer in layers:

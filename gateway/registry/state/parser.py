@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from functools import partial
 from hashlib import sha256
 from itertools import islice
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -28,8 +28,6 @@ from schemas.levels import Conflict, Level, check
 from schemas.limits import MAX_REFERENCES, MAX_SCHEMA_CHARACTERS
 from schemas.protobuf.enum_order import with_zero_first
 from schemas.schema import Incompatibility
-
-T = TypeVar("T")
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
 """The size limit for the cache of parsed schemas. The size is the total length of the schemas' texts, including the
@@ -106,7 +104,7 @@ class Parser:
         finally:
             self._thread.lock = None
 
-    def compute(self, work: Callable[[], T]) -> T:
+    def compute[T](self, work: Callable[[], T]) -> T:
         """Runs slow work, such as parsing a schema, and returns its result. The work must not use the registry's state.
 
         If this thread is inside a `with parser.releasing(lock)` block, that lock is released while the work runs.
@@ -157,7 +155,7 @@ class Parser:
             try:
                 schema = self.schema(version)
                 prints = self.compute(lambda: _prints(version, schema, wanted_fields))
-            except (ApiError, InvalidSchemaError):
+            except ApiError, InvalidSchemaError:
                 return Fingerprints()
             if cache is self._kept and self._is_stored(version):
                 self._prints[key] = prints
@@ -201,7 +199,7 @@ class Parser:
             if known.language != "PROTOBUF" and _json(known.schema) == _json(other.schema):
                 return True
             return self.schema(known).normalized() == self.schema(other).normalized()
-        except (ApiError, InvalidSchemaError, msgspec.DecodeError, RecursionError):
+        except ApiError, InvalidSchemaError, msgspec.DecodeError, RecursionError:
             return False
 
     def forget(self, version: Version) -> None:

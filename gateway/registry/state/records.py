@@ -8,13 +8,11 @@
 from __future__ import annotations
 
 from hashlib import md5
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from gateway.registry.state.contracts import Json, Metadata, RuleSet
-
-T = TypeVar("T", covariant=True)
 
 AVRO: Final = "AVRO"
 SCHEMA: Final = "SCHEMA"
@@ -137,7 +135,7 @@ class TopicRecord(NamedTuple):
     value: bytes | None
 
 
-class Outcome(NamedTuple, Generic[T]):
+class Outcome[T](NamedTuple):
     """The result of a call that changes the registry: the records to write, and the response to send afterwards."""
 
     answer: T

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from enum import IntEnum
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import urlencode
 
 from client.acls import Entry, Pattern, create_acls, delete_acls, describe_acls
@@ -13,8 +13,6 @@ from gateway.rest.callers import Body, Call
 from gateway.rest.errors import BAD_REQUEST
 from gateway.rest.v3.resources import Cluster, Handler, Resource, listed
 from protocol.acls import ANY, Operation, PatternType, Permission, ResourceType
-
-E = TypeVar("E", bound=IntEnum)
 
 CREATED: Final = Response(201)
 _WORDS: Final = ("resource_type", "pattern_type", "operation", "permission")
@@ -25,7 +23,7 @@ class _Batch(Body):
     data: list[dict[str, str]]
 
 
-def _word(kind: type[E], fields: Mapping[str, str], name: str) -> E:
+def _word[E: IntEnum](kind: type[E], fields: Mapping[str, str], name: str) -> E:
     text = fields.get(name, "ANY").upper()
     if text not in kind.__members__:
         raise ApiError(BAD_REQUEST, f"{name} must be one of {', '.join(kind.__members__)}")

@@ -30,7 +30,6 @@ TOGETHER_MAX: Final = 2000
 _TYPES_WITH_SCHEMA: Final = {format.upper(): schema_type for format, schema_type in SCHEMA_TYPES.items()}
 _TYPES_OF_SCHEMAS: Final = {schema_type: name for name, schema_type in _TYPES_WITH_SCHEMA.items()}
 _STRATEGIES: Final = (TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)
-# Possessive groups would be shorter, and match wrongly before Python 3.11.5.
 _TEXT: Final = rb'[^"\\]*(?:\\.[^"\\]*)*'
 _BETWEEN: Final = re.compile(rb"\s*(?:%b\s*)?" % BOM_UTF8)
 _TO_BRACE: Final = re.compile(rb'[^"{}]*(?:"%b"[^"{}]*)*' % _TEXT, re.DOTALL)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from urllib.parse import quote
 
 from client.client import Client
@@ -11,7 +11,7 @@ from gateway.http.api import ApiError
 from gateway.rest.callers import Call
 from gateway.rest.errors import NOT_FOUND
 
-Resource: TypeAlias = dict[str, Any]
+type Resource = dict[str, Any]
 CLUSTER: Final = "/v3/clusters/{cluster}"
 
 
@@ -52,8 +52,8 @@ class Cluster:
         return {"kind": f"Kafka{kind}List", "metadata": {"self": self._request_url, "next": None}, "data": list(data)}
 
 
-Handler: TypeAlias = Callable[[Call, Cluster], Any]
-Finder: TypeAlias = Callable[[Call, Cluster], Iterable[Resource]]
+type Handler = Callable[[Call, Cluster], Any]
+type Finder = Callable[[Call, Cluster], Iterable[Resource]]
 
 
 def listed(kind: str, find: Finder) -> Handler:

@@ -17,7 +17,7 @@ import os
 import shutil
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import pytest
 
@@ -67,7 +67,6 @@ PROPERTIES = {
     "log.retention.ms": "-1",
     "metadata.log.max.record.bytes.between.snapshots": "1500",
 }
-T = TypeVar("T")
 Values = dict[int, bytes]
 
 
@@ -128,7 +127,7 @@ def recovery_points(data: Path) -> dict[TopicPartition, int]:
 # a start on a damaged copy
 
 
-def run_node(data: Path, work: Callable[[Client], Awaitable[T]]) -> T:
+def run_node[T](data: Path, work: Callable[[Client], Awaitable[T]]) -> T:
     return asyncio.run(_run_node(data, work))
 
 
@@ -137,7 +136,7 @@ def is_served_whole(replica: Replica) -> bool:
     return log.failure is not None or replica.is_stopped or log.high_watermark == log.log_end_offset
 
 
-async def _run_node(data: Path, work: Callable[[Client], Awaitable[T]]) -> T:
+async def _run_node[T](data: Path, work: Callable[[Client], Awaitable[T]]) -> T:
     listeners = "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"
     settings = [f"{key}={value}" for key, value in PROPERTIES.items()]
     config = load_node_config(overrides=[listeners, f"log.dirs={data}", "metrics.port=0", *settings]).config

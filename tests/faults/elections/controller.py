@@ -106,7 +106,7 @@ class Metadata(NamedTuple):
     def to_registration(self) -> PartitionRegistration:
         return PartitionRegistration(
             replicas=self.replicas,
-            directories=tuple(map(Directory.id_on, self.directories, self.replicas)),
+            directories=tuple(map(Directory.id_on, self.directories, self.replicas, strict=False)),
             leader=self.leader,
             isr=self.isr,
             elr=self.elr,
@@ -167,7 +167,7 @@ class Controller:
             elr=metadata.elr,
             last_known_elr=metadata.last_known,
         )
-        partition.directories = list(map(Directory.id_on, metadata.directories, metadata.replicas))
+        partition.directories = list(map(Directory.id_on, metadata.directories, metadata.replicas, strict=False))
         registrations = (
             broker_record(broker, fenced=status is Status.FENCED, directories=_ids(self.directories, broker))
             for broker, status in enumerate(metadata.statuses)

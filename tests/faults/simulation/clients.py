@@ -12,7 +12,7 @@ import random
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import takewhile
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar, cast
+from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
@@ -32,9 +32,8 @@ from tests.faults.simulation.loop import WALL_START_MS, Life, LifeClock, Virtual
 from tests.faults.simulation.machine import MachineRandom
 from tests.faults.simulation.register import Register
 
-R = TypeVar("R", bound=Message)
-FetchedData: TypeAlias = FetchResponse.PartitionData
-ProducedData: TypeAlias = ProduceResponse.PartitionProduceResponse
+FetchedData = FetchResponse.PartitionData
+ProducedData = ProduceResponse.PartitionProduceResponse
 
 BY_NAME_PRODUCE: Final = 12
 BY_NAME_FETCH: Final = 12
@@ -110,13 +109,15 @@ class Client:
             peer = self._peers[host, port] = Peer(host, port, settings, self._clock, MachineRandom(self.rng))
         return peer
 
-    async def ask_any(self, request: Message, answer: type[R], version: int | None = None) -> R | None:
+    async def ask_any[R: Message](self, request: Message, answer: type[R], version: int | None = None) -> R | None:
         return await self.ask(self.rng.choice(self._bootstrap), request, answer, version)
 
-    async def ask(self, host: str, request: Message, answer: type[R], version: int | None = None) -> R | None:
+    async def ask[R: Message](
+        self, host: str, request: Message, answer: type[R], version: int | None = None
+    ) -> R | None:
         try:
             response = await self.peer(host).send(request, version=version)
-        except (OSError, UnsupportedVersionError):
+        except OSError, UnsupportedVersionError:
             return None
         assert isinstance(response, answer)
         return response
@@ -127,7 +128,7 @@ class Client:
             return None
         try:
             return await self.peer(*leader).send(request, version=version)
-        except (OSError, UnsupportedVersionError):
+        except OSError, UnsupportedVersionError:
             self.forget(partition)
             return None
 
@@ -247,7 +248,7 @@ class Client:
     async def _produce(self, peer: Peer, request: ProduceRequest, version: int) -> ProducedData | None:
         try:
             response = await peer.send(request, version=version)
-        except (OSError, UnsupportedVersionError):
+        except OSError, UnsupportedVersionError:
             return None
         assert isinstance(response, ProduceResponse)
         return response.responses[0].partition_responses[0]

@@ -102,7 +102,7 @@ class DistantConsumer:
                     epoch += bool(session_id)
             except TimeoutError:
                 self.timeouts += 1
-            except (OSError, EOFError):
+            except OSError, EOFError:
                 pass
             finally:
                 client.transport.abort()  # A socket with unread bytes is reset.

@@ -3,15 +3,13 @@
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from protocol.errors import ErrorCode
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.schema import Message, UnsupportedVersionError
 from tests.faults.simulation.clients import TOPIC, Client
-
-R = TypeVar("R", bound=Message)
 
 OF_ONE_GROUP: Final = 7
 """Of OffsetFetch, and of OffsetCommit with names."""
@@ -29,14 +27,14 @@ class CoordinatorOf:
         self._key_type = key_type
         self._at: tuple[str, int] | None = None
 
-    async def ask(self, request: Message, answer: type[R], version: int) -> R | None:
+    async def ask[R: Message](self, request: Message, answer: type[R], version: int) -> R | None:
         if self._at is None:
             await self._find()
         if self._at is None:
             return None
         try:
             response = await self._client.peer(*self._at).send(request, version=version)
-        except (OSError, UnsupportedVersionError):
+        except OSError, UnsupportedVersionError:
             self._at = None
             return None
         assert isinstance(response, answer)

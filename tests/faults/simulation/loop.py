@@ -18,12 +18,11 @@ from asyncio import base_events, events
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from tests.faults.simulation.network import Network
 
-T = TypeVar("T")
 
 WALL_START_MS = 1_790_000_000_000
 RESOLUTION_S = 1e-6
@@ -195,7 +194,7 @@ class VirtualLoop(base_events.BaseEventLoop):
         self._numbers += 1
         return self._numbers
 
-    def live(self, life: Life, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def live[T](self, life: Life, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts something that belongs to the life."""
         if life not in self.lives:
             self.lives.append(life)
@@ -219,7 +218,7 @@ class VirtualLoop(base_events.BaseEventLoop):
             self.current = life
             try:
                 handle._context.run(handle._callback, *handle._args)
-            except (SystemExit, KeyboardInterrupt):
+            except SystemExit, KeyboardInterrupt:
                 raise
             except BaseException as error:
                 handle.fail(error)

@@ -24,7 +24,7 @@ import random
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 from unittest.mock import patch
 
 from broker.environment.environment import Environment
@@ -46,8 +46,6 @@ from storage.remote.jobs import StoreJob, run_job
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectInfo
 from tests.faults.simulation.loop import WALL_START_MS, VirtualLoop
-
-T = TypeVar("T")
 
 LATE_S: Final = 8.0
 _KILLED: Final = "the I/O process was killed by SIGKILL"
@@ -189,7 +187,7 @@ class SimulatedStore:
             self.late_writes -= 1
             try:
                 write()
-            except (ObjectExistsError, ObjectNotFoundError):
+            except ObjectExistsError, ObjectNotFoundError:
                 self.counts["store late write refused"] += 1
 
         self.late_writes += 1
@@ -205,7 +203,7 @@ class SimulatedStoreClient:
         self._slots = lane_slots()
         self._is_closed = False
 
-    async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+    async def run[T](self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         store = self._store
         async with self._slots[lane]:
             kills = self.kills
@@ -303,7 +301,7 @@ class _Requests:
             raise ObjectNotFoundError(f"{self._root}{key} does not exist")
         return data
 
-    def _request(self, verb: str, effect: Callable[[], T], *, is_write: bool = False) -> T:
+    def _request[T](self, verb: str, effect: Callable[[], T], *, is_write: bool = False) -> T:
         store, client = self._store, self._client
         if client is None:
             return effect()

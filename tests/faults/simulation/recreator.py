@@ -138,7 +138,7 @@ class Recreator(Client):
             return None
         try:
             return await self.peer(*leader).send(request, version=version)
-        except (OSError, UnsupportedVersionError):
+        except OSError, UnsupportedVersionError:
             return None
 
 

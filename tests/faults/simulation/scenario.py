@@ -28,7 +28,7 @@ class Scenario:
         violations, loop, machines = self._violations, self.cluster.loop, self.cluster.machines
         try:
             self.cluster.run(self._main)
-        except (AssertionError, TimeoutError):
+        except AssertionError, TimeoutError:
             violations.append(traceback.format_exc(limit=-3))
         self.counts["power cuts that lost something"] = sum(each.lost_writes for each in machines)
         trace = self._hash.hexdigest()

@@ -68,7 +68,7 @@ def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, 
             third.kill()
             expect(page.get_by_text("1 without a leader")).to_be_visible()
             expect(page.get_by_text("3 not in sync")).to_be_visible()
-            for each in (*EMPTY, *(f"/topics/lonely{tab}" for tab in OF_TOPIC)):
+            for each in (*EMPTY, *(f"/topics/lonely{path}" for path in OF_TOPIC)):
                 visit(page, each)
             for each, text in (("/", "critical"), ("/nodes", "down"), ("/topics/lonely", "Without a leader")):
                 assert text in visit(page, each)
@@ -121,7 +121,7 @@ def test_five_thousand_topics(browser: Browser, served: Served) -> None:
         shop.create_many(client, 5000)
         assert len(topic_names(client)) == 5000
     with serving("console", "-b", served.bootstrap) as address, tab(browser, address) as page:
-        for each in (*EMPTY, *(f"/topics/topic-4999{tab}" for tab in OF_TOPIC)):
+        for each in (*EMPTY, *(f"/topics/topic-4999{path}" for path in OF_TOPIC)):
             visit(page, each)
             assert faults(page) == []
         assert "5,000 topics, page 1 of 50" in visit(page, "/topics")

@@ -123,7 +123,7 @@ def test_the_address_of_the_repository_switches_commands_and_links(tmp_path, mon
     for name in (*OUTSIDE_PAGES, "LICENSE"):
         (tmp_path / name).write_text("# Title\n")
     (tmp_path / "README.md").write_text(
-        "You need Python 3.11 or later. In a clone:\n\n`pipx install .    # or: uv tool install .`"
+        "You need Python 3.14 or later. In a clone:\n\n`pipx install .    # or: uv tool install .`"
     )
     links = "".join(f"[page](../{each})\n" for each in (*OUTSIDE_PAGES, "LICENSE"))
     (tmp_path / "docs/README.md").write_text(f"## Section\n\n{links}")

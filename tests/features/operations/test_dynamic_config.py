@@ -433,7 +433,7 @@ def is_served(port: int, *, within_s: float = 10.0) -> bool:
         connection = probe.connect()
         connection.socket.settimeout(within_s)
         connection.receive("ApiVersions", 0, connection.send("ApiVersions", 0, {}))
-    except (ConnectionClosedError, TimeoutError, OSError):
+    except ConnectionClosedError, TimeoutError, OSError:
         return False
     finally:
         probe.close()

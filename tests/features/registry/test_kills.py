@@ -46,7 +46,7 @@ class Load:
                 headers = {"confluent-accept-unknown-properties": "true"}
                 status, answer = registry.ask("POST", f"/subjects/{subject}/versions", body, headers)
                 registry.ask("PUT", f"/config/{subject}", {"compatibility": "FULL"})  # The cleaner gets work.
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 self.failures += 1
                 continue
             assert status in (200, 500), answer

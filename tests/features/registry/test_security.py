@@ -5,7 +5,6 @@ from __future__ import annotations
 import ssl
 import time
 from collections.abc import Callable, Iterator
-from typing import TypeAlias
 
 import jwt
 import pytest
@@ -24,7 +23,7 @@ from tests.support.ports import free_ports
 from tests.support.registry import Answer, ask, record_schema, running_registry
 from tests.support.waiting import wait_until
 
-Ask: TypeAlias = Callable[[str | None, str, str, object], Answer]
+type Ask = Callable[[str | None, str, str, object], Answer]
 TOPIC = Pattern(ResourceType.TOPIC, "_schemas", PatternType.LITERAL)
 GROUP = Pattern(ResourceType.GROUP, "schema-registry", PatternType.LITERAL)
 ACLS = (

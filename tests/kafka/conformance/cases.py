@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 import pytest
 
@@ -12,7 +12,7 @@ from broker.api.api import ListenerKind, served_on
 from protocol.apis import APIS
 from tests.kafka.conformance.client import KEYS, Client
 
-Steps: TypeAlias = Callable[[Client, int], None]
+type Steps = Callable[[Client, int], None]
 
 ALL = "all"
 """Every version."""

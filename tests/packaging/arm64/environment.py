@@ -22,7 +22,7 @@ ROOT: Final = Path(__file__).resolve().parents[3]
 COMPILER: Final = "aarch64-linux-gnu-gcc"
 EMULATOR: Final = "qemu-aarch64"
 TOOLS: Final = (COMPILER, EMULATOR, "micromamba")
-PYTHON_VERSION: Final = "3.11"
+PYTHON_VERSION: Final = "3.14"
 PROCESSOR: Final = "cortex-a72"
 """ARMv8.0, as in a Raspberry Pi 4, so that a newer instruction fails."""
 TEST_LIBRARIES: Final = (
@@ -41,7 +41,7 @@ def create_environment(directory: Path) -> Path:
     (packages / "barnabas.pth").write_text(f"{ROOT}\n")
     (packages / "sitecustomize.py").symlink_to(Path(__file__).with_name("sitecustomize.py"))
     python = _write_launcher(directory)
-    build_extension(python, COMPILER, packages / TARGET.name)
+    build_extension(python, _install_compiler(directory / "gcc"), packages / TARGET.name)
     return python
 
 
@@ -51,6 +51,13 @@ def build_extension(python: Path, compiler: str, library: Path) -> None:
     subprocess.run(
         [python, "-B", "-c", code, ROOT, library], cwd=ROOT / "ops", env={**os.environ, "CC": compiler}, check=True
     )
+
+
+def _install_compiler(directory: Path) -> str:
+    """The distribution's cross-compiler may be too old for C23."""
+    create = ["micromamba", "create", "--quiet", "--yes", "--prefix", str(directory)]
+    subprocess.run([*create, "--channel", "conda-forge", "gcc_impl_linux-aarch64>=15"], check=True)
+    return str(directory / "bin" / "aarch64-conda-linux-gnu-gcc")
 
 
 def _install_libraries(packages: Path) -> None:

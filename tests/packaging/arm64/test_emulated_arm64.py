@@ -83,8 +83,8 @@ def test_the_extension_passes_its_tests(python, path, tmp_path):
 
 
 def find_clang(_):
-    needs_tool(shutil.which("clang") is not None, "clang")
-    return "clang --target=aarch64-linux-gnu"
+    needs_tool(shutil.which("clang-22") is not None, "clang-22")
+    return "clang-22 --target=aarch64-linux-gnu"
 
 
 def install_zig(folder):

@@ -11,12 +11,11 @@ import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parents[3]
 DEADLINE_S = 60.0
 PAUSE_S = 2.0
-T = TypeVar("T")
 
 # A separate name, so that the user's `barnabas` image is kept. docker-compose.yml reads it from the environment.
 IMAGE = os.environ.get("BARNABAS_IMAGE") or "barnabas-test"
@@ -36,7 +35,7 @@ def say(text: str) -> None:
     sys.stdout.flush()
 
 
-def wait_for(condition: Callable[[], T | None], what: str, deadline_s: float = 240.0) -> T:
+def wait_for[T](condition: Callable[[], T | None], what: str, deadline_s: float = 240.0) -> T:
     """Returns the first true result. It pauses between tries, because each one starts programs."""
     deadline = time.monotonic() + deadline_s
     while not (found := condition()):

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from random import Random
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import pytest
 
@@ -45,12 +45,11 @@ from tests.support.waiting import DEADLINE_S, NEVER_S, until
 
 pytestmark = pytest.mark.virtual_time
 
-T = TypeVar("T")
 LISTENER = Endpoint("PLAINTEXT", "localhost", 9092, 0)
 
 
 class InlineExecutor:
-    def run(self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
+    def run[T](self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         future.set_result(function(*arguments))
         return future

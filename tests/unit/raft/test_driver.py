@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -45,8 +45,6 @@ from tests.support.waiting import NEVER_MS, until
 
 pytestmark = pytest.mark.virtual_time
 
-T = TypeVar("T")
-
 
 class InlineExecutor:
     """Runs each call in a later turn of the loop, once `gate` is open."""
@@ -56,7 +54,7 @@ class InlineExecutor:
         self.gate.set()
         self.calls: list[str] = []
 
-    def run(self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
+    def run[T](self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
         async def work() -> T:
             await asyncio.sleep(0)
             await self.gate.wait()

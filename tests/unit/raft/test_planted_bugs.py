@@ -131,7 +131,7 @@ def test_planted_bug_is_found(plant: Patch, monkeypatch: pytest.MonkeyPatch) -> 
     for seed in range(SEEDS):
         try:
             survive_faults(1 + 2 * (seed % 3), "static" if seed % 2 else "dynamic", seed)
-        except (AssertionError, QuorumInvariantError):
+        except AssertionError, QuorumInvariantError:
             return
     pytest.fail(f"not found in {SEEDS} seeds")
 
@@ -141,6 +141,6 @@ def test_hasty_change_of_voters_is_found(monkeypatch: pytest.MonkeyPatch) -> Non
     for seed in range(15, SEEDS):
         try:
             survive_changes_of_voters(seed)
-        except (AssertionError, QuorumInvariantError):
+        except AssertionError, QuorumInvariantError:
             return
     pytest.fail(f"not found in {SEEDS} seeds")

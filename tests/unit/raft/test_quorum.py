@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import pytest
@@ -70,9 +70,6 @@ from raft.records import control_batch, data_batch, voters_record
 from raft.voters import BOOTSTRAP_OFFSET, Address, Endpoints, Membership, Node, ReplicaKey, VoterNode, VoterSet
 from tests.support.raft_simulation import CLUSTER_ID, LISTENER, directory_id, endpoints, key, voter_node
 
-E = TypeVar("E")
-M = TypeVar("M", bound=Message)
-
 
 class Machine:
     """Node 1 of a quorum, with the effects of its last step and of all steps."""
@@ -129,7 +126,7 @@ class Machine:
         self.ms = max(self.ms, self.quorum.deadline_ms)
         return self.step(TimePassed())
 
-    def ask(self, message: Message, kind: type[M], version: int | None = None) -> M:
+    def ask[M: Message](self, message: Message, kind: type[M], version: int | None = None) -> M:
         """Send a request, and return the answer, which has to come at once."""
         self.requests += 1
         version = message.SPEC.versions.highest if version is None else version
@@ -143,10 +140,10 @@ class Machine:
         self.step(RequestArrived(self.requests, message, message.SPEC.versions.highest, LISTENER))
         return self.requests
 
-    def found(self, kind: type[E]) -> list[E]:
+    def found[E](self, kind: type[E]) -> list[E]:
         return [effect for effect in self.last if isinstance(effect, kind)]
 
-    def sent(self, kind: type[M]) -> list[tuple[Node, M]]:
+    def sent[M: Message](self, kind: type[M]) -> list[tuple[Node, M]]:
         return [(e.node, e.message) for e in self.found(SendRequest) if isinstance(e.message, kind)]
 
     def answer(self, kind: type[Message], response: Message | None, node_id: int | None = None, **more: Any) -> None:

@@ -80,7 +80,7 @@ class Scenario:
 def recovery_points(files: MemoryFiles) -> dict[TopicPartition, int]:
     try:
         return checkpoints.decode_offsets(files.read_bytes(CHECKPOINT))
-    except (FileNotFoundError, DecodeError):
+    except FileNotFoundError, DecodeError:
         return {}
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from enum import IntEnum
-from typing import Final, TypeVar
+from typing import Final
 
 from broker.metadata.image import Acl
 from protocol.acls import Operation, PatternType, Permission, ResourceType
@@ -22,10 +22,8 @@ LITERAL: Final = "/kafka-acl"
 PREFIXED: Final = "/kafka-acl-extended/prefixed"
 ROOTS: Final = {PatternType.LITERAL: LITERAL, PatternType.PREFIXED: PREFIXED}
 
-E = TypeVar("E", bound=IntEnum)
 
-
-def _words(values: Iterable[E]) -> dict[str, E]:
+def _words[E: IntEnum](values: Iterable[E]) -> dict[str, E]:
     """Maps the names that ACL znodes use to the enum values.
 
     For example, "DescribeConfigs" maps to DESCRIBE_CONFIGS.
@@ -69,7 +67,7 @@ def _acls_in(tree: Tree, path: str, kind: ResourceType, resource: str, pattern: 
         )
 
 
-def _look_up(path: str, words: Mapping[str, E], word: str) -> E:
+def _look_up[E: IntEnum](path: str, words: Mapping[str, E], word: str) -> E:
     for name, value in words.items():
         if name.lower() == word.replace("_", "").lower():
             return value

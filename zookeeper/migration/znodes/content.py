@@ -25,7 +25,7 @@ def read_object(tree: Tree, path: str) -> dict[str, Any]:
         return {}
     try:
         content = json.loads(node.data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise unreadable(path, "it is not valid JSON") from None
     if not isinstance(content, dict):
         raise unreadable(path, "it is not a JSON object")

@@ -35,7 +35,7 @@ def _credential(path: str, mechanism: str, text: str) -> ScramCredential:
     try:
         salt, stored_key, server_key = (b64decode(fields[name], validate=True) for name in _KEYS)
         return ScramCredential(salt, stored_key, server_key, int(fields["iterations"]))
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise unreadable(path, f"its {mechanism} is not a credential") from None
 
 

@@ -19,7 +19,7 @@ import struct
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from protocol.errors import DecodeError
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
@@ -29,10 +29,10 @@ from protocol.messages.sync_group import SyncGroupResponse
 from protocol.schema import decode
 from protocol.versioned import decode_versioned
 
-JoinReply: TypeAlias = Callable[[JoinGroupResponse], None]
-SyncReply: TypeAlias = Callable[[SyncGroupResponse], None]
+type JoinReply = Callable[[JoinGroupResponse], None]
+type SyncReply = Callable[[SyncGroupResponse], None]
 
-Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
+type Protocols = tuple[tuple[str, bytes], ...]
 """A member's protocols as (name, metadata) pairs, in its order of preference."""
 
 NO_ASSIGNMENT = b""

@@ -11,7 +11,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
-from typing import Final, TypeAlias
+from typing import Final
 
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import NOT_RESOLVED, ConsumerGroup
@@ -26,7 +26,7 @@ from protocol.patterns.syntax import PatternError
 
 logger = logging.getLogger(__name__)
 
-Hidden: TypeAlias = Callable[[Iterable[str]], frozenset[str]]
+type Hidden = Callable[[Iterable[str]], frozenset[str]]
 """A function that takes topic names, and returns those that the request's sender is not allowed to describe."""
 
 WORK_PER_SLICE: Final = 5000

@@ -9,7 +9,7 @@ GroupMetadataManager.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.assignors.assignors import Assignor, MemberSubscription, TopicMetadata
@@ -24,7 +24,7 @@ from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import Uuid
 
-WithholdPartitions: TypeAlias = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
+type WithholdPartitions = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
 """A function that returns the partitions that a member must not get yet, even if they have no other owner."""
 
 

@@ -9,7 +9,7 @@ CurrentAssignmentBuilder.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -20,7 +20,7 @@ from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 
-Reported: TypeAlias = Sequence[TopicPartitions] | None
+type Reported = Sequence[TopicPartitions] | None
 """The partitions that a member reports as owned, or None if it reports nothing."""
 
 

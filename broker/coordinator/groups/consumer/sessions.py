@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
@@ -25,7 +25,6 @@ from protocol.errors import ErrorCode
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 _JOIN: Final = "join"
 _SYNC: Final = "sync"
@@ -80,7 +79,7 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         self._joining.discard((group_id, member_id))
         self._cancel(group_id, member_id, _JOIN, _SYNC)
 
-    def remove(
+    def remove[T](
         self, group: ConsumerGroup, members: Collection[ConsumerMember], reply: T, now_ms: int, reason: str = "has left"
     ) -> CoordinatorResult[T]:
         leaving = {member.member_id for member in members}
@@ -99,7 +98,7 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         metadata_hash = group.hash_of(group.topics_after(leaving), self._topics)
         return [*new, records.epoch_record(group.group_id, group.epoch + 1, metadata_hash)]
 
-    def downgrade(
+    def downgrade[T](
         self, group: ConsumerGroup, members: Collection[ConsumerMember], reply: T, now_ms: int, *, must_rebalance: bool
     ) -> CoordinatorResult[T]:
         """Replaces the consumer group with a classic group that has `members`. The change is written as one batch of

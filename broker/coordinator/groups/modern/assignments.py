@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol
 
 from protocol.ids import Uuid
 
-T = TypeVar("T")
-
-Partitions: TypeAlias = Mapping[Uuid, frozenset[int]]
+type Partitions = Mapping[Uuid, frozenset[int]]
 """Partition numbers by topic id, such as a member's target assignment. No topic has an empty set."""
 
-OwnedPartitions: TypeAlias = Mapping[Uuid, Mapping[int, int]]
+type OwnedPartitions = Mapping[Uuid, Mapping[int, int]]
 """The partitions that a member owns. Maps topic id -> partition number -> the member epoch in which the member got the
 partition.
 """
@@ -29,7 +27,7 @@ def partitions_of(listed: Iterable[TopicPartitions]) -> Partitions:
     return {each.topic_id: frozenset(each.partitions) for each in listed if each.partitions}
 
 
-def listed_as(kind: Callable[..., T], partitions: Mapping[Uuid, Collection[int]]) -> list[T]:
+def listed_as[T](kind: Callable[..., T], partitions: Mapping[Uuid, Collection[int]]) -> list[T]:
     """Converts partitions into a sorted list of `kind` structs, one per topic. Coordinator records and protocol
     messages list partitions in this form.
     """

@@ -6,12 +6,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from broker.coordinator.groups.group import MEMBER_EPOCH_VERSION, CommittedTopic, MemberIdentity
-from broker.coordinator.groups.modern.modern_group import E, GroupWithEpochs, T
+from broker.coordinator.groups.modern.members import MemberWithEpoch
+from broker.coordinator.groups.modern.modern_group import GroupWithEpochs
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 
 
-class CommittingGroup(GroupWithEpochs[E, T]):
+class CommittingGroup[E: MemberWithEpoch, T](GroupWithEpochs[E, T]):
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
         self.static_members: dict[str, str] = {}

@@ -15,16 +15,13 @@ Counterpart: ModernGroup; KIP-848.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from broker.coordinator.groups.modern.assignments import Partitions
 from broker.coordinator.groups.modern.members import MemberWithEpoch
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
-
-E = TypeVar("E", bound=MemberWithEpoch)
-T = TypeVar("T")
 
 FIRST_EPOCH: Final = 1
 NO_ASSIGNMENT_EPOCH: Final = -1
@@ -47,7 +44,7 @@ class ReferenceCounts(dict[str, int]):
                 del self[name]
 
 
-class GroupWithEpochs(Generic[E, T]):
+class GroupWithEpochs[E: MemberWithEpoch, T]:
     """The base class of consumer, share and streams groups: their epochs, members and target assignment.
 
     `E` is the type of a member, and `T` the type of one member's target assignment.
@@ -140,7 +137,7 @@ class GroupWithEpochs(Generic[E, T]):
         )
 
 
-class ModernGroup(GroupWithEpochs[E, Partitions]):
+class ModernGroup[E: MemberWithEpoch](GroupWithEpochs[E, Partitions]):
     """A group whose members subscribe to topics."""
 
     def __init__(self, group_id: str) -> None:

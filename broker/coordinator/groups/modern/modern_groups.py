@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from broker.coordinator.groups.group import Groups, GroupType
+from broker.coordinator.groups.modern.modern_group import GroupWithEpochs
 from broker.coordinator.groups.modern.records import GroupRecords
-from broker.coordinator.groups.modern.sessions import G, MemberSessions
+from broker.coordinator.groups.modern.sessions import MemberSessions
 from broker.coordinator.runtime.shard import CoordinatorResult, reply_to_read
 from protocol.errors import ApiError, ErrorCode
 
-D = TypeVar("D")
 
-
-class ModernGroups(Generic[G, D]):
+class ModernGroups[G: GroupWithEpochs[Any, Any], D]:
     """The base class for a shard's consumer, share or streams groups. `G` is the class of a group, and `D` is the class
     of a group's entry in a describe response.
     """

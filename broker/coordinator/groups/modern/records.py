@@ -6,16 +6,17 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic
+from typing import Any
 
-from broker.coordinator.groups.modern.modern_group import E, GroupWithEpochs, T
+from broker.coordinator.groups.modern.members import MemberWithEpoch
+from broker.coordinator.groups.modern.modern_group import GroupWithEpochs
 from protocol.coordinator.serde import CoordinatorRecord
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
-class GroupRecords(Generic[E, T]):
+class GroupRecords[E: MemberWithEpoch, T]:
     """The record types that one kind of group uses, and the functions that write and read its members' records."""
 
     epoch_key: type[Any]

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Mapping
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
-from broker.coordinator.groups.modern.members import MemberState
-from broker.coordinator.groups.modern.modern_group import E, GroupWithEpochs
+from broker.coordinator.groups.modern.members import MemberState, MemberWithEpoch
+from broker.coordinator.groups.modern.modern_group import GroupWithEpochs
 from broker.coordinator.groups.modern.records import GroupRecords
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
@@ -23,14 +23,11 @@ from protocol.errors import ErrorCode
 
 logger = logging.getLogger(__name__)
 
-G = TypeVar("G", bound=GroupWithEpochs[Any, Any])
-R = TypeVar("R")
-
 SESSION: Final = "session"
 REVOCATION: Final = "revocation"
 
 
-class MemberSessions(Generic[G, E]):
+class MemberSessions[G: GroupWithEpochs[Any, Any], E: MemberWithEpoch]:
     kind: str
     """The name of the group type. It is part of each timer key, so that the keys of different group types never
     collide.
@@ -80,7 +77,7 @@ class MemberSessions(Generic[G, E]):
     def close(self, group_id: str, member_id: str) -> None:
         self._cancel(group_id, member_id, SESSION, REVOCATION)
 
-    def remove(
+    def remove[R](
         self, group: G, members: Collection[E], reply: R, now_ms: int, reason: str = "has left"
     ) -> CoordinatorResult[R]:
         """Removes members from a group, and bumps the group epoch."""

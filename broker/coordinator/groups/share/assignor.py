@@ -14,14 +14,14 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from broker.coordinator.groups.modern.assignments import Partitions, subscribers_by_topic
 from protocol.ids import Uuid
 
 NAME: Final = "simple"
 
-_Partition: TypeAlias = tuple[Uuid, int]
+type _Partition = tuple[Uuid, int]
 
 
 class Subscriber(NamedTuple):

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 from weakref import WeakValueDictionary
 
 from broker.coordinator.groups.group import ClientInfo
@@ -38,9 +38,8 @@ from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, 
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
-Results: TypeAlias = dict[SharePartitionKey, StateResult]
+type Results = dict[SharePartitionKey, StateResult]
 
 MEMBER_ID_LENGTH_MAX: Final = 36
 CALLS_AT_ONCE: Final = 100
@@ -198,7 +197,7 @@ class ShareRequests:
     def _lock(self, group_id: str) -> asyncio.Lock:
         return self._locks.setdefault(group_id, asyncio.Lock())
 
-    async def _step(self, group_id: str, step: Callable[[GroupShard], CoordinatorResult[T]]) -> T:
+    async def _step[T](self, group_id: str, step: Callable[[GroupShard], CoordinatorResult[T]]) -> T:
         if not self._shards.is_active:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 

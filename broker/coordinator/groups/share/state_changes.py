@@ -10,7 +10,6 @@ Counterparts: the methods around shareGroupStatePartitionMetadata in GroupMetada
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TypeAlias, TypeVar
 
 from broker.coordinator.groups.modern.assignments import Partitions, union, without
 from broker.coordinator.groups.share import records
@@ -22,9 +21,7 @@ from broker.coordinator.share_state.values import NO_START_OFFSET, Call, Delete,
 from broker.metadata.image import TopicsImage
 from protocol.ids import Uuid
 
-T = TypeVar("T")
-
-Calls: TypeAlias = Mapping[SharePartitionKey, Call]
+type Calls = Mapping[SharePartitionKey, Call]
 
 
 def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: TopicsImage) -> bool:
@@ -98,7 +95,7 @@ def partitions_in(keys: Iterable[SharePartitionKey]) -> Partitions:
     return union({key.topic_id: frozenset((key.partition,))} for key in keys)
 
 
-def _record_state(
+def _record_state[T](
     groups: ShareGroups, group: ShareGroup, tracked: StatePartitionMetadata, reply: T
 ) -> CoordinatorResult[T]:
     new = (

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TypeAlias
 
 from broker.coordinator.groups.streams import sticky
 from broker.coordinator.groups.streams.members import NO_OFFSETS, StreamsMember
@@ -13,7 +12,7 @@ from broker.coordinator.groups.streams.topology import TopicInfo, Topology
 from protocol.errors import ApiError
 from protocol.messages.streams_group_describe import StreamsGroupDescribeResponse as Response
 
-DescribedGroup: TypeAlias = Response.DescribedGroup
+DescribedGroup = Response.DescribedGroup
 
 
 def describe_group(group: StreamsGroup) -> DescribedGroup:

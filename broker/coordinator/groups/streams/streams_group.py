@@ -8,7 +8,7 @@ partitions. Counterpart: StreamsGroup.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.committing_group import CommittingGroup
@@ -30,7 +30,7 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRespo
 
 NOT_READY: Final = "NotReady"
 
-Entry: TypeAlias = StreamsGroupHeartbeatResponse.EndpointToPartitions
+Entry = StreamsGroupHeartbeatResponse.EndpointToPartitions
 
 _EPOCHS: Final = 2**31
 

@@ -8,11 +8,9 @@ TasksTuple.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Final, NamedTuple, Protocol
 
-T = TypeVar("T")
-
-Task: TypeAlias = tuple[str, int]
+type Task = tuple[str, int]
 """A Kafka Streams task, as (subtopology id, partition number)."""
 
 
@@ -52,7 +50,7 @@ class Tasks(NamedTuple):
         """Whether `self` and `other` have a common task in the same role (active, standby or warm-up)."""
         return any(not mine.isdisjoint(theirs) for mine, theirs in zip(self, other, strict=True))
 
-    def listed(self, make: Callable[..., T]) -> list[list[T]]:
+    def listed[T](self, make: Callable[..., T]) -> list[list[T]]:
         """Returns three lists for a Kafka message: the active, the standby and the warm-up tasks.
 
         Each list has one entry per subtopology. `make` is called to build each entry.

@@ -7,7 +7,7 @@ StreamsTopology.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -18,8 +18,8 @@ from protocol.internal_topics import COORDINATOR_TOPICS
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 from protocol.topic_names import topic_name_problem
 
-Subtopology: TypeAlias = StreamsGroupTopologyValue.Subtopology
-TopicInfo: TypeAlias = StreamsGroupTopologyValue.TopicInfo
+Subtopology = StreamsGroupTopologyValue.Subtopology
+TopicInfo = StreamsGroupTopologyValue.TopicInfo
 
 SUBTOPOLOGIES_MAX: Final = 2_000
 UNDECIDED: Final = 0

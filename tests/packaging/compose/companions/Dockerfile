@@ -1,5 +1,5 @@
 # Java programs that compose files start beside Kafka; __init__.py puts their jars into the context.
-ARG PYTHON_IMAGE=python:3.11-slim-bookworm
+ARG PYTHON_IMAGE=python:3.14-slim-trixie
 FROM ${PYTHON_IMAGE} AS java
 RUN mkdir -p /usr/share/man/man1 && apt-get update \
     && apt-get install -y --no-install-recommends default-jre-headless netcat-openbsd curl \

@@ -73,7 +73,7 @@ class Server:
                 answer = self._answered(await read_frame(reader))
                 if answer is not None:
                     writer.write(answer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.close()

@@ -280,8 +280,8 @@ def test_it_deletes_only_what_random_readers_have_read(seed):
             with while_asking(readers.change if rng.random() < 0.4 else lambda: asyncio.sleep(0)):
                 done = await shop.say(f"topic trim {readers.topic} --read")
             starts = read_starts(shop, readers.topic, len(shown))
-            read = list(map(min, shown, readers.list_read()))
-            assert list(map(min, starts, read)) == starts, (done.stderr, readers.limits)
+            read = list(map(min, shown, readers.list_read(), strict=False))
+            assert list(map(min, starts, read, strict=False)) == starts, (done.stderr, readers.limits)
             # A queue's start offset can be one acknowledgement behind.
             assert starts == read or "The queue" in done.stderr, (done.stderr, readers.limits)
             deleted += sum(starts)

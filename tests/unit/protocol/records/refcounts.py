@@ -2,7 +2,7 @@
 
     python -m tests.unit.protocol.records.refcounts LIBRARY
 
-It runs as a process of its own, because an extension that drops references to None aborts Python 3.11.
+It runs as a process of its own, because an extension that drops references can crash Python.
 """
 
 import gc
@@ -19,7 +19,6 @@ from tests.faults.fuzz import compiled
 
 REPEATS = 50
 INPUTS_MAX = 20
-SINGLETONS = (None, True, False, (), b"", "", *range(-1, 10))
 
 
 class Recorder:
@@ -86,7 +85,7 @@ def measure(function, arguments, watched, repeats):
 
 def drifts(function, arguments):
     """The interpreter itself changes a few counts once. A leak changes one with every call."""
-    watched = [*SINGLETONS, *flatten(arguments)]
+    watched = list(flatten(arguments))
     before = measure(function, arguments, watched, 5)
     after = measure(function, arguments, watched, REPEATS)
     return any(abs(new - old) > REPEATS // 2 for old, new in zip(before, after, strict=True))
@@ -95,7 +94,6 @@ def drifts(function, arguments):
 def main(library):
     native = module_from_spec(spec_from_loader(compiled.MODULE, ExtensionFileLoader(compiled.MODULE, library)))
     native.__loader__.exec_module(native)  # This sets up the checksums.
-    _spare_references = [None, True, False] * 100_000  # A drift is to be reported, not to abort the process.
     gc.disable()
     sender, receiver = socket.socketpair()
     sender.setblocking(False)

@@ -1,4 +1,4 @@
-"""A wheel is tagged cp311-abi3, so Python 3.11 must be able to run a C extension built by any later Python."""
+"""A wheel is tagged cp314-abi3, so Python 3.14 must be able to run a C extension built by any later Python."""
 
 import json
 import os
@@ -20,7 +20,7 @@ CLEAN = {"drifting": [], "not called": []}
 
 
 def find_newest_python():
-    installed = sorted(Path.home().glob(".pyenv/versions/3.1[2-9]*/bin/python"))
+    installed = sorted(Path.home().glob(".pyenv/versions/3.1[5-9]*/bin/python"))
     candidates = [os.environ.get("NEWEST_PYTHON", ""), *reversed(NAMES[1:]), *map(str, reversed(installed))]
     return next(filter(version, filter(None, candidates)), None)
 
@@ -38,7 +38,7 @@ def find_drift(library):
 
 def find_unstable_symbols(library):
     stable = {**abi3info.FUNCTIONS, **abi3info.DATAS}
-    allowed = {symbol.name for symbol, entry in stable.items() if entry.added.minor <= 11}
+    allowed = {symbol.name for symbol, entry in stable.items() if entry.added.minor <= 14}
     listed = subprocess.check_output(["nm", "-D", "--undefined-only", library], text=True).split()
     imported = {name for name in listed if name.startswith(("Py", "_Py"))}
     assert "PyModuleDef_Init" in imported
@@ -55,19 +55,17 @@ def test_the_installed_extension_keeps_reference_counts():
 def test_built_by_the_newest_python(tmp_path):
     needs_linux("nm reads ELF files")
     newest = find_newest_python()
-    needs(newest is not None and shutil.which("cc") is not None, "Python 3.12 or later, and a C compiler")
+    needs(newest is not None and shutil.which("cc") is not None, "Python 3.15 or later, and a C compiler")
     library = build(newest, ROOT, tmp_path / TARGET.name)
     assert find_unstable_symbols(library) == set()
     assert find_drift(library) == CLEAN
 
 
 @pytest.mark.extended
-def test_a_dropped_reference_is_noticed(tmp_path):
-    if sys.version_info >= (3, 12):
-        pytest.skip("None is immortal")
+def test_a_leaked_reference_is_noticed(tmp_path):
     needs(shutil.which("cc") is not None, "a C compiler")
     folder = shutil.copytree((ROOT / SOURCE).parent, (tmp_path / SOURCE).parent)
     source = folder / "request.c"
-    source.write_text(source.read_text().replace("Py_NewRef(Py_None)", "Py_None"))
+    source.write_text(source.read_text().replace("Py_NewRef(before)", "Py_NewRef(Py_NewRef(before))"))
     found = find_drift(build(sys.executable, tmp_path, tmp_path / TARGET.name))
-    assert {"decode_message", "read_fetch", "read_produce"} <= set(found["drifting"])
+    assert {"read_fetch", "read_produce"} <= set(found["drifting"])

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from copy import deepcopy
 from functools import partial
 from itertools import count
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from fsck.checks.findings import Finding, Findings
 from fsck.checks.log import LogCheck, LogState
@@ -95,7 +95,7 @@ class Crashed(NamedTuple):
     again: Compact = Compact()
 
 
-Step: TypeAlias = Write | End | Roll | Wait | Compact | Crashed
+type Step = Write | End | Roll | Wait | Compact | Crashed
 
 
 SEEDS: Final = range(100)

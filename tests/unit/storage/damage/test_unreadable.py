@@ -45,7 +45,7 @@ def test_the_neighbours_of_a_bad_sector_are_read_past_the_page_cache(tmp_path, m
     path.write_bytes(data)
     try:
         os.close(os.open(path, os.O_DIRECT))
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         pytest.skip("this file system has no uncached reads")
 
     def fail(*_):

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from client.addresses import Address
 from client.client import Client, ClusterMetadata, Node
@@ -34,7 +34,6 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.schema import Message
 from tests.support.zookeeper_in_memory import MemoryZooKeeper
 
-T = TypeVar("T")
 TOPIC, DELETE = 2, 1
 DYNAMIC_SOURCES = {"2": 1, "4": 2, "4/": 3}
 CLUSTER_ID = "cluster-of-the-model"
@@ -91,7 +90,7 @@ class ModelCluster(Client):
 
     # ---- as a client
 
-    def retry(self, attempt: Callable[[], T]) -> T:
+    def retry[T](self, attempt: Callable[[], T]) -> T:
         return attempt()
 
     def view(self) -> ClusterMetadata:

@@ -97,7 +97,7 @@ class World:
             try:
                 if self.bridge.sync():
                     return
-            except (VersionConflictError, UnreachableError):
+            except VersionConflictError, UnreachableError:
                 continue
             except BridgeKilledError:
                 self.client.stop()

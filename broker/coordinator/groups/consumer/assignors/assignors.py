@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from heapq import heapreplace
 from operator import itemgetter
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 from broker.coordinator.groups.modern.assignments import subscribers_by_topic
 from broker.environment.time_slicing import group_by
@@ -15,10 +15,10 @@ ROUNDS_MAX: Final = 16
 """The maximum number of balancing rounds for one assignment. Without a limit, long chains of overlapping subscriptions
 would need many rounds, for little gain."""
 
-_Receiver: TypeAlias = tuple[int, int, str]
+type _Receiver = tuple[int, int, str]
 """A heap entry for a member that may get partitions: its partition count, a tie-breaking rank, and its id."""
 
-Assignment: TypeAlias = dict[str, dict[Uuid, frozenset[int]]]
+type Assignment = dict[str, dict[Uuid, frozenset[int]]]
 """The partitions of each member, by topic. A member without partitions has an empty entry."""
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TypeVar
 
 from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard_context import ShardState
@@ -19,8 +18,6 @@ from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from tests.support.coordinator_log import MemoryLog, VirtualTime
-
-T = TypeVar("T")
 
 PARTITION = TopicPartition(TRANSACTION_STATE_TOPIC, 0)
 ID = "x"
@@ -180,7 +177,7 @@ class NoTimers:
     def cancel(self, key: object) -> None: ...
 
 
-def now(answer: ResultOrFuture[T]) -> T:
+def now[T](answer: ResultOrFuture[T]) -> T:
     """Returns an answer that must be there without waiting."""
     if isinstance(answer, asyncio.Future):
         return answer.result()

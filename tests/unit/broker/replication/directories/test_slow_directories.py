@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -17,8 +17,6 @@ from broker.replication.directories.slow_directories import (
     SlowDirectories,
     WorkResult,
 )
-
-T = TypeVar("T")
 
 
 class Times:
@@ -39,7 +37,7 @@ class Hops:
         self.count = 0
         self.is_closed = False
 
-    def run(self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
+    def run[T](self, function: Callable[..., T], *arguments: object) -> asyncio.Future[T]:
         self.count += 1
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         asyncio.get_running_loop().call_soon(
