@@ -24,6 +24,7 @@ from broker.environment.environment import Clock
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
+from common.shielding import shield
 from protocol.errors import ApiError
 
 TIMEOUT_S: Final = 1.0
@@ -60,7 +61,7 @@ class MetadataFreshnessCheck:
         """
         if self._asking is None or self._asking.done():
             self._asking = asyncio.get_running_loop().create_task(self._request_block())
-        return await asyncio.shield(self._asking)
+        return await shield(self._asking)
 
     async def is_known_now(self) -> bool:
         """Whether this node can confirm that it has all metadata that was committed before this call.
@@ -79,7 +80,7 @@ class MetadataFreshnessCheck:
                 block = await self._new_block()
                 while self._next_producer_id < block.stop:
                     await self._notifier.wait(TIMEOUT_S)
-        except (TimeoutError, ApiError):
+        except TimeoutError, ApiError:
             return False
         finally:
             self._next_request_s = self._clock.monotonic() + PAUSE_S

@@ -33,6 +33,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
+from common.shielding import shield
 from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.full_directories import set_full_directories
@@ -173,13 +174,13 @@ class BrokerLifecycle:
     async def wait_until_caught_up(self) -> None:
         """Waits until this node has replayed the metadata log up to the broker's own registration record. Raises
         RegistrationError if the broker could not register."""
-        await asyncio.shield(self._caught_up)
+        await shield(self._caught_up)
 
     async def wait_until_unfenced(self) -> None:
         """Tells the controller that this broker is ready to serve, and waits until it is unfenced."""
         self._is_ready = True
         self._wake.set()
-        await asyncio.shield(self._unfenced)
+        await shield(self._unfenced)
 
     def register_again(self) -> None:
         """Makes the broker register again. Called when its registration in the metadata log is out of date."""

@@ -21,6 +21,7 @@ from broker.metadata.config_keys import shown_value
 from broker.metadata.image import EMPTY_IMAGE, ConfigResource, ConfigResourceType, MetadataImage
 from broker.security.audit import AuditLog, Change, change, join_numbers
 from broker.security.origin import Origin
+from common.shielding import shield
 from protocol import apis
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.errors import ApiError, ErrorCode
@@ -54,7 +55,7 @@ def audit_request(
             _record_outcome(audit, request, origin, before, decided)
         return decided
     decided.add_done_callback(partial(_record_outcome, audit, request, origin, before))
-    return asyncio.shield(decided)
+    return shield(decided)
 
 
 def _record_outcome(

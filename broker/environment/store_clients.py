@@ -17,10 +17,11 @@ import itertools
 import logging
 import signal
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from broker.environment.child_process import ChildProcess, start_child_process
 from common.backoff import exponential_delay
+from common.shielding import shield
 from storage.remote.errors import LocalFileError, StoreError, StoreProcessError
 
 if TYPE_CHECKING:
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
     from storage.remote.jobs import StoreJob
     from storage.remote.location import StoreLocation
 
-T = TypeVar("T")
 
 COMMAND: Final = "store-for-node"
 """The internal command that starts the child process for object store I/O."""
@@ -72,7 +72,7 @@ a read buffers one chunk. remote.log.reader.threads limits the reads further.
 
 
 class StoreClient(Protocol):
-    async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+    async def run[T](self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         """Runs a job on an object store, without retries, and returns its result. The job first waits if too many jobs
         of the same kind (`lane`) are running. Raises StoreError.
 
@@ -116,7 +116,7 @@ class ProcessStoreClient:
     def pid(self) -> int | None:
         return None if self._child is None else self._child.process.pid
 
-    async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
+    async def run[T](self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         slots, job_id = self._slots[lane], next(self._job_ids)
         await slots.acquire()
         self._taken_slots += 1
@@ -140,7 +140,7 @@ class ProcessStoreClient:
 
     async def _wait(self, child: ChildProcess, job_id: int, result: asyncio.Future[Any]) -> None:
         try:
-            await asyncio.shield(result)
+            await shield(result)
         except asyncio.CancelledError:
             if child is self._child and not result.done():
                 child.send(job_id)
@@ -151,7 +151,7 @@ class ProcessStoreClient:
             if self._starting is None:
                 self._starting = asyncio.create_task(self._start())
                 self._starting.add_done_callback(self._started)
-            await asyncio.shield(self._starting)
+            await shield(self._starting)
         if self._is_closed:
             raise closed_error()
         if self._child is None:

@@ -19,13 +19,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 from functools import partial
 from itertools import islice, pairwise
-from typing import Final, TypeVar
+from typing import Final
 
 from broker.repair.peers import NoSourceError, Peers
 from broker.repair.sources import rank_sources
 from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
+from common.shielding import shield
 from protocol.errors import ApiError, DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from storage.damage.digests import DigestBuilder
@@ -44,7 +45,6 @@ from storage.segment_replacement import SegmentReplacement
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 SYNC_TIMEOUT_S: Final = 30.0
 COMPARED_BATCHES_MAX: Final = 8
@@ -93,7 +93,7 @@ class LogRepair:
             raise LogChangedError
         return segments[number + 1].base_offset if number + 1 < len(segments) else log.log_end_offset
 
-    async def _change(self, segment: Segment, work: Callable[[], T]) -> T:
+    async def _change[T](self, segment: Segment, work: Callable[[], T]) -> T:
         """Runs `work`, which changes the log, while no append is in progress. Raises LogChangedError if the segment is
         no longer part of the log.
         """
@@ -120,7 +120,7 @@ class LogRepair:
             raise error
 
     async def _store_manifest(self) -> None:
-        await asyncio.shield(self._manager.checkpoints.write(self._log.log_dir, [self._log]))
+        await shield(self._manager.checkpoints.write(self._log.log_dir, [self._log]))
 
     # Checking.
 

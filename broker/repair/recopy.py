@@ -30,6 +30,7 @@ from broker.repair.peers import FETCH_BYTES, NoSourceError, Peers, records_of
 from broker.replication.directories.kept_folders import report_kept_folders
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
+from common.shielding import shield
 from protocol.extensions.tags import Tag, decode_tag
 from protocol.messages.fetch import FetchResponse
 from storage.damage.segment_copy import check_space_for_copy
@@ -135,7 +136,7 @@ class LogRecopy:
     async def _replace(self, copy: Log) -> bool:
         replacing = asyncio.ensure_future(self._replace_and_record(copy))
         try:
-            return await asyncio.shield(replacing)
+            return await shield(replacing)
         except asyncio.CancelledError:
             await asyncio.gather(replacing, return_exceptions=True)  # A node must not stop between the two logs.
             raise

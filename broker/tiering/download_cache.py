@@ -9,12 +9,11 @@ from __future__ import annotations
 import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from broker.environment.environment import Clock
+from common.shielding import shield
 from storage.remote.errors import StoreUnavailableError
-
-V = TypeVar("V")
 
 MAX_DOWNLOADS: Final = 256
 """The maximum number of unfinished downloads, including those that are still waiting for the I/O process."""
@@ -26,7 +25,7 @@ class CacheLimits(NamedTuple):
     max_idle_s: float
 
 
-class DownloadCache(Generic[V]):
+class DownloadCache[V]:
     def __init__(
         self,
         limits: CacheLimits,
@@ -67,7 +66,7 @@ class DownloadCache(Generic[V]):
 
     async def get(self, key: Hashable, download: Callable[[], Awaitable[V]]) -> V:
         value = self.cached(key)
-        return value if value is not None else await asyncio.shield(self._start(key, download))
+        return value if value is not None else await shield(self._start(key, download))
 
     def prefetch(self, key: Hashable, download: Callable[[], Awaitable[V]]) -> None:
         if key not in self._entries:

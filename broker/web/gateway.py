@@ -26,6 +26,7 @@ from broker.metadata.normalized_keys import normalizes_keys
 from broker.network.sockets import bind_all, bind_ipv6_loopback, close_all, start_listening
 from common.audit import Fields
 from common.backoff import Backoff
+from common.shielding import shield
 from config.gateway import (
     REST_HTTPS_KEY,
     ServiceBinding,
@@ -249,7 +250,7 @@ class GatewayLauncher:
             assert self._changing is not None
             with suppress(TimeoutError):
                 async with asyncio.timeout(LEAVE_S):
-                    await asyncio.shield(self._changing)
+                    await shield(self._changing)
             process.kill()
             await self._settle()
 

@@ -29,6 +29,7 @@ from typing import Any, Final, NamedTuple, cast
 from broker.environment.environment import Clock, Executor
 from broker.network.sockets import start_listening
 from common.host_header import host_name, is_own
+from common.shielding import shield
 
 logger = logging.getLogger(__name__)
 
@@ -74,7 +75,7 @@ class Blocks:
         """Returns the compressed body, which is computed only once."""
         if self._packing is None:
             self._packing = self._executor.run(_compress, self.blocks)
-        return await asyncio.shield(self._packing)
+        return await shield(self._packing)
 
 
 def _compress(blocks: Sequence[bytes]) -> bytes:
@@ -159,7 +160,7 @@ class HttpServer:
     async def h11(self) -> Any:
         if self._importing is None:
             self._importing = self._executor.run(importlib.import_module, "h11")
-        return await asyncio.shield(self._importing)
+        return await shield(self._importing)
 
     def date(self) -> str:
         """Returns the current date and time in HTTP format, regardless of the locale."""

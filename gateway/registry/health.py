@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from client.errors import ClientError
+from common.shielding import shield
 from gateway.http.api import ApiError, Request
 from gateway.http.authentication import HeaderAuthenticator
 from gateway.registry.registry import Registry
@@ -30,7 +31,7 @@ class HealthCheck:
         except ApiError:
             try:
                 await self._check()
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 text = "The registry cannot use the cluster. It names the cause only after a login"
                 raise ApiError(errors.STORE_FAILED, text) from None
             raise
@@ -41,4 +42,4 @@ class HealthCheck:
         """Checks the registry's health. Concurrent requests share one check."""
         if self._running is None or self._running.done():
             self._running = asyncio.create_task(self._registry.check_health())
-        await asyncio.shield(self._running)
+        await shield(self._running)

@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from broker.network.server.outcome import CloseConnectionError, Frame, Outcome, Parts
+from common.shielding import shield
 from protocol.apis import API_VERSIONS, SASL_AUTHENTICATE, SASL_HANDSHAKE
 
 if TYPE_CHECKING:
@@ -21,8 +22,6 @@ if TYPE_CHECKING:
 
 BEFORE_LOGIN: Final = frozenset({API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE})
 """The APIs that are allowed before authentication."""
-
-T = TypeVar("T")
 
 
 def complete_tls_handshake(connection: Connection, transport: asyncio.BaseTransport) -> None:
@@ -59,7 +58,7 @@ def find_or_begin_authentication(connection: Connection) -> Login | None:
     return connection.login.authentication
 
 
-async def refuse_login(connection: Connection, reason: str, response: T) -> T:
+async def refuse_login[T](connection: Connection, reason: str, response: T) -> T:
     """Handles a failed authentication: waits briefly, and then returns `response`. The connection closes once the
     response is sent."""
     await asyncio.sleep(connection.server.refusal_delay_s)
@@ -68,7 +67,7 @@ async def refuse_login(connection: Connection, reason: str, response: T) -> T:
     return response
 
 
-def run_login_step(
+def run_login_step[T](
     connection: Connection, attempt: Callable[[], T | Coroutine[Any, Any, T]]
 ) -> T | Coroutine[Any, Any, T]:
     """Runs one authentication step, `attempt`, and returns its result.
@@ -83,7 +82,7 @@ def run_login_step(
         return _retry_login_step(connection, attempt, undecided.ready, str(undecided))
 
 
-async def _retry_login_step(
+async def _retry_login_step[T](
     connection: Connection,
     attempt: Callable[[], T | Coroutine[Any, Any, T]],
     ready: Awaitable[object] | None,
@@ -93,7 +92,7 @@ async def _retry_login_step(
 
     if ready is None:
         raise CloseConnectionError(reason)
-    await asyncio.shield(ready)  # Other connections await the same future.
+    await shield(ready)  # Other connections await the same future.
     if not connection.is_open:
         raise CloseConnectionError("the client has disconnected")
     try:
@@ -118,7 +117,9 @@ def start_during_login(connection: Connection, login: Login, frame: Frame) -> Ou
     return connection.server.sampler.start_request(frame, connection)
 
 
-def _respond_to_token(connection: Connection, login: Login, token: bytes) -> Parts | Coroutine[Any, Any, Parts | None]:
+def _respond_to_token(
+    connection: Connection, login: Login, token: bytes
+) -> Parts | Coroutine[Any, Any, Parts | None] | None:
     from broker.security.login import LoginFailedError  # only needed with TLS or SASL
 
     try:

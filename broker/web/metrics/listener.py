@@ -20,6 +20,7 @@ from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all
 from broker.web.http import Blocks, Handler, HttpResponse, HttpServer, QueryHandler
 from common.host_header import host_name
+from common.shielding import shield
 from config.checks import BUILT_IN
 from config.listeners import HostPort
 from config.node_config import METRICS_PORT, NodeConfig
@@ -69,7 +70,7 @@ class SharedPage:
             self._page = asyncio.get_running_loop().create_task(self._make_next(), name="page")
         self.waiting += 1
         try:
-            return await asyncio.shield(self._page)
+            return await shield(self._page)
         finally:
             self.waiting -= 1
 
