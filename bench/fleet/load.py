@@ -94,7 +94,7 @@ class NotMeasuredError(Exception):
 
 def build_clients(directory: Path) -> Path:
     if shutil.which("go") is None:
-        sys.exit("the clients of this benchmark need Go 1.26")
+        sys.exit("the clients of this benchmark need Go 1.27")
     program = directory / "clients"
     subprocess.run(["go", "build", "-buildvcs=false", "-o", program, "."], cwd=SOURCES, check=True)
     return program
