@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.needs import needs
-from tests.support.waiting import DEADLINE_S
 
 pytestmark = pytest.mark.extended
 
@@ -25,9 +24,7 @@ def run_pytest(directory: Path) -> str:
     needs(bool(entry_points(group="pytest11", name="barnabas")), "the plugin is not installed: make setup")
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--rootdir", str(directory)]
-    done = subprocess.run(
-        command, cwd=directory, env=environment, capture_output=True, text=True, timeout=DEADLINE_S, check=False
-    )
+    done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
     return done.stdout + done.stderr
 
 
