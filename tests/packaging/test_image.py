@@ -366,7 +366,8 @@ def test_keys_and_certificates_are_found_at_the_paths_of_other_images(
 
 def test_a_container_writes_nothing_into_the_folders_of_this_machine() -> None:
     """A system's own Python is in /usr, and so are the commands of the image."""
-    marks = [Path(folder, f"mark-{os.getpid()}") for folder in (sys.base_prefix, ROOT)]
+    # The script runs outside the chroot, where an absolute symbolic link would lead out of the container.
+    marks = [Path(folder, f"mark-{os.getpid()}").resolve() for folder in (sys.base_prefix, ROOT)]
     image_script("\n".join(f"touch {shlex.quote(f'.{mark}')} || true" for mark in marks))
     assert [mark for mark in marks if mark.exists()] == []
 
