@@ -32,7 +32,7 @@ def compact_with_apache_kafka(folder, data, topics):
         for topic in topics:
             latest = {each[3]: each for each in read_details(bootstrap, topic)}
             quick = "-c segment.ms=1 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=0"
-            Commands(bootstrap).text(f"topic alter {topic} {quick}")
+            Commands(bootstrap).text(f"topic alter {topic} {quick} --yes")
             for first in (b"first pass", b"second pass"):
                 produce(bootstrap, topic, [first])  # All these values have the same key.
 
