@@ -161,7 +161,8 @@ def by_kcat(target: TlsBroker) -> set[TlsCase]:
 def by_aiokafka(target: TlsBroker) -> set[TlsCase]:
     async def is_let_in(way: TlsCase) -> bool:
         context = ssl.create_default_context(cafile=str(target.directory / f"{way.trusted}.pem"))
-        context.verify_flags &= ~ssl.VERIFY_X509_PARTIAL_CHAIN  # as before Python 3.13
+        # These cases compare brokers. The extra checks of Python would decide them before either does.
+        context.verify_flags &= ~(ssl.VERIFY_X509_PARTIAL_CHAIN | ssl.VERIFY_X509_STRICT)
         context.load_cert_chain(target.directory / "client.pem")
         client = AIOKafkaClient(bootstrap_servers=target.address(way), security_protocol="SSL", ssl_context=context)
         try:
