@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import re
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 SHOWN_MAX: Final = 3
 """The maximum number of examples in the help of a command that has actions. For example, `topic` has the actions
@@ -198,8 +198,9 @@ cub zk-ready localhost:2181 30
 class CommandParser(argparse.ArgumentParser):
     """An argument parser whose help ends with examples. The help of its subparsers does too."""
 
-    def format_help(self) -> str:
-        return super().format_help() + examples_text(self.prog, has_actions=self._subparsers is not None)
+    def format_help(self, *arguments: Any, **options: Any) -> str:
+        text = super().format_help(*arguments, **options)  # Python 3.15 passes a formatter.
+        return text + examples_text(self.prog, has_actions=self._subparsers is not None)
 
     def error(self, message: str) -> NoReturn:
         if message.startswith("unrecognized") and "--dir" in message.replace("=", " ").split():
