@@ -7,7 +7,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-from broker.environment.child_process import ENTRY
 from commands.installer.downgrade_checks import CHECKS_FILE
 from commands.installer.file_edits import record_edit
 from commands.installer.local_node import EXEC_START, LocalNode
@@ -59,7 +58,7 @@ def run(options: argparse.Namespace) -> None:
         plan.add(f"Put release {release} into {releases.folder}", lambda: releases.store(release, unpacked))
     if environment is not None and upgrade.phase is Phase.PREPARED:
         text = f"Take over from the virtual environment in {environment}"
-        plan.add(text, lambda: releases.store_environment(environment, ENTRY.parent))
+        plan.add(text, lambda: releases.store_environment(environment))
     keeps_libraries = is_stored and release == active
     if not keeps_libraries and any((environment or releases.current / "python").glob("lib/*/site-packages/duckdb")):
         warn("the package does not include the libraries of `barnabas sql`; that command says how to add them")

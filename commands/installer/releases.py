@@ -51,6 +51,12 @@ _UNPACKED: Final = ".barnabas-unpacked-"
 The rest of the name is the installer's process id. The installer keeps the folder open as file descriptor 9, which
 shows that the folder is still in use.
 """
+_ENVIRONMENT_ENTRY: Final = Path("installer", "__main__.py")
+"""The file in the release `venv` that a rollback runs with the virtual environment's Python.
+
+The environment's own installer writes the rollback script again while it goes back, and names this file there.
+"""
+_RUN_OWN_PROGRAM: Final = b'import runpy\n\nrunpy.run_module("barnabas", run_name="__main__")\n'
 
 
 class Releases:
@@ -109,18 +115,15 @@ class Releases:
         shutil.copytree(unpacked, temporary, symlinks=True, copy_function=os.link)
         self._publish(temporary, release)
 
-    def store_environment(self, environment: Path, code: Path) -> None:
+    def store_environment(self, environment: Path) -> None:
         """Creates a release named `venv`, so that a rollback can return to a virtual environment.
 
         `environment` is the virtual environment from which Barnabas ran before the upgrade. The release has a link to
         that environment.
-
-        A rollback runs the installer of the release that it returns to. But the Barnabas version in the environment may
-        be too old to have an installer. So the current installer is copied from the folder `code` into the `venv`
-        release.
         """
         temporary = self._clear_temporary()
-        shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
+        (temporary / _ENVIRONMENT_ENTRY).parent.mkdir(parents=True)
+        write_file(temporary / _ENVIRONMENT_ENTRY, _RUN_OWN_PROGRAM, PUBLIC)
         (temporary / "python").symlink_to(environment)
         (temporary / "bin").mkdir()
         write_file(temporary / "bin" / "barnabas", (environment / "bin" / "barnabas").read_bytes(), EXECUTABLE)
@@ -149,8 +152,7 @@ class Releases:
         if previous is None:
             lines = [f"echo {shlex.quote(f'barnabas: {NO_PREVIOUS_RELEASE}')} >&2", "exit 1"]
         else:
-            entry = [str(self.folder / VENV / "installer" / "__main__.py")] if previous == VENV else ["-m", "barnabas"]
-            program = shlex.join([str(self.locate_python(previous)), "-I", *entry])
+            program = shlex.join(self._choose_rollback_program(previous, upgrade.release))
             lines = [
                 f"if ! {shlex.quote(str(self.folder / previous / 'bin' / 'barnabas'))} version > /dev/null; then",
                 "    echo 'barnabas: the previous release no longer runs on this machine. Nothing was changed.' >&2",
@@ -162,6 +164,18 @@ class Releases:
         make_folder(self.command.parent, EXECUTABLE)
         write_file(self.rollback_command, "\n".join(["#!/bin/sh", *lines, ""]).encode(), EXECUTABLE)
         self._put_on_path(self.rollback_command)
+
+    def _choose_rollback_program(self, previous: str, release: str) -> list[str]:
+        """Returns the command that runs the installer for going back from `release` to `previous`.
+
+        Each release's code runs only on its own Python, because another one may be too old for it. The installer is
+        that of `previous`, unless that is a virtual environment from before the first package, which has none.
+        """
+        if previous != VENV:
+            return [str(self.locate_python(previous)), "-I", "-m", "barnabas"]
+        if any((self.folder / VENV / "python").glob("lib/*/site-packages/barnabas/_app/commands/installer")):
+            return [str(self.locate_python(VENV)), "-I", str(self.folder / VENV / _ENVIRONMENT_ENTRY)]
+        return [str(self.folder / release / "bin" / "barnabas")]
 
     def _format_downgrade_checks(self, previous: str) -> list[str]:
         """Returns the lines of the rollback script that run the downgrade checks.

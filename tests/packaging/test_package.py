@@ -8,8 +8,11 @@ import subprocess
 import pytest
 import trustme
 
+from commands.installer.rules import OLDEST_COMPATIBLE_RELEASE as PREVIOUS_VERSION
 from tests.features.setup.nodes import DEADLINE_S, folder_nodes
-from tests.support.builds import build_package
+from tests.features.setup.package_hosts import VENV_RELEASE
+from tests.support.builds import build_package, build_wheel
+from tests.support.releases import OLDEST_PREVIOUS_PYTHON, PREVIOUS_RELEASE
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("package")]
 
@@ -61,6 +64,32 @@ def test_a_running_node_keeps_its_files_through_an_upgrade(tmp_path):
         node.run("service", "stop", program=[command])
     run(command, "uninstall", "--yes")
     assert not prefix.exists()
+
+
+@pytest.mark.parametrize(
+    ("commit", "version", "has_installer"), [(PREVIOUS_RELEASE, PREVIOUS_VERSION, True), (VENV_RELEASE, "0.4.0", False)]
+)
+def test_it_goes_back_to_a_virtual_environment_with_an_older_python(tmp_path, commit, version, has_installer):
+    package, python, prefix = build_package(), tmp_path / "python", tmp_path / "prefix"
+    command, rollback = prefix / "bin/barnabas", prefix / "bin/barnabas-rollback"
+    for words in (
+        ["micromamba", "create", "-qy", "-c", "conda-forge", "-p", python, f"python={OLDEST_PREVIOUS_PYTHON}"],
+        [python / "bin/python", "-m", "venv", prefix],
+        [prefix / "bin/pip", "install", "--quiet", "--no-compile", build_wheel(commit)],
+    ):
+        subprocess.run(words, check=True)
+    before = run(command, "version")
+    assert before.startswith(f"barnabas {version}") and f"Python {OLDEST_PREVIOUS_PYTHON}." in before
+    run("sh", package, "--prefix", prefix)
+    assert run(command, "version") != before
+    if has_installer:  # Going back then needs nothing of the new release.
+        (prefix / "current/python/bin/python3").unlink()
+    assert "now runs the virtual environment" in run(rollback)
+    assert run(command, "version") == before
+    # The rollback has written its script again, and an interrupted one would continue with that.
+    assert "already runs the virtual environment" in run(rollback)
+    run("sh", package, "--prefix", prefix)
+    assert run(command, "version") != before
 
 
 def test_it_trusts_the_cas_of_the_machine(tmp_path):

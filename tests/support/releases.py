@@ -16,6 +16,8 @@ from tests.support.needs import needs_tool
 
 PREVIOUS_RELEASE = "3a20248fc24488547860a66ac6ee3e97bd90e588"
 """The commit of 0.9.0. The first change after a release sets this to the commit of that release."""
+OLDEST_PREVIOUS_PYTHON = "3.11"
+"""The oldest Python that the previous release runs on."""
 
 
 def resolve_commit(name):

@@ -51,7 +51,6 @@ class Machine:
         self.settings = folder / "server.properties"
         for unit in self.units:
             write(folder / unit)
-        write(folder / "code/__main__.py")
         self.settings.write_bytes(SETTINGS)
         self._patch()
         if first == VENV:
@@ -71,7 +70,6 @@ class Machine:
             patch(module, "rename_durably", self._interruptible(os.replace))
         patch(Plan, "add", lambda plan, text, run, details=(): ADD(plan, text, self._interruptible(run), details))
         patch(install, "UNIT_FOLDER", self.folder)
-        patch(install, "ENTRY", self.folder / "code/__main__.py")
         patch(switch, "run_tool", lambda *_: "{}")
         for owner, name in (
             (install, "_check_program"),
