@@ -70,7 +70,8 @@ class GcScheduler:
 
         This method is a callback of the garbage collector, so it can run on any thread.
         """
-        if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
+        # The incremental collector of Python 3.14.0 to 3.14.4 reports its automatic collections as generation 1.
+        if phase == "stop" and info["generation"] < 2 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True
             self._loop.call_soon_threadsafe(self._collect_old)
 

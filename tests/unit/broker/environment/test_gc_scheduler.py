@@ -47,9 +47,10 @@ async def collection() -> AsyncIterator[GcScheduler]:
 
 
 @pytest.mark.usefixtures("collection")
-async def test_old_garbage_is_collected() -> None:
+@pytest.mark.parametrize("generation", [0, 1])  # Python's own collections are of either, depending on its version.
+async def test_old_garbage_is_collected(generation: int) -> None:
     kept = ring()
-    gc.collect(0)
+    gc.collect(generation)
     old = weakref.ref(kept)
     del kept
     await until(lambda: old() is None)
