@@ -18,6 +18,7 @@ from typing import Final
 import msgspec
 
 from commands.terminal.rows import warn
+from common.paths import is_symlink
 from storage.remote.errors import StoreAccessError
 
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
@@ -111,7 +112,7 @@ def _is_denial(error: BaseException | None) -> bool:
 def _stay_root(directories: Sequence[str], owner: int, closed: Path | str) -> None:
     reason = f"user {owner}, the owner of the data, has no access to {closed}"
     for directory in directories:
-        if link := next(filter(Path.is_symlink, Path(directory).rglob("*")), None):
+        if link := next(filter(is_symlink, Path(directory).rglob("*")), None):
             raise UnsafeLinkError(f"{link} is a link, which root does not follow, and {reason}")
     if os.environ.get("SUDO_UID") != str(owner):  # Otherwise the owner has asked for root.
         warn(f"this runs as root, because {reason}")

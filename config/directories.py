@@ -15,6 +15,7 @@ import os.path
 import re
 from pathlib import Path
 
+from common.paths import is_directory
 from config.definition import ConfigError, Type, as_list
 from config.keys import BROKER_KEYS
 
@@ -98,7 +99,7 @@ def _content(folder: str) -> tuple[bool, ...]:
     """
     path = Path(folder)
     try:
-        names = {entry.name for entry in path.iterdir()} if path.is_dir() else None
+        names = {entry.name for entry in path.iterdir()} if is_directory(path) else None
         has_data = any(path.glob(_META_PROPERTIES)) or any(path.glob(f"node*/{_META_PROPERTIES}"))
     except OSError:
         return True, False, False  # It exists, and the error is reported when it is opened.

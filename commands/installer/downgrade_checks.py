@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import os
 import re
+import stat
 import sys
 from contextlib import suppress
 from importlib import import_module
@@ -98,7 +99,10 @@ def _read_without_comments(file: Path) -> str:
 
     Zero bytes are dropped, so that ASCII names are found in any encoding, including UTF-16.
     """
-    if not file.is_file():
+    try:
+        if not stat.S_ISREG(file.stat().st_mode):
+            return ""
+    except (FileNotFoundError, NotADirectoryError):
         return ""
     with file.open("rb") as stream:
         text = stream.read(_SIZE_MAX).replace(b"\0", b"").decode(errors="ignore").lstrip("\ufeff")

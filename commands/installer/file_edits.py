@@ -13,6 +13,7 @@ from commands.installer.rules import FileEdit
 from commands.setup.default_changes import read_header, set_header, update_header
 from commands.setup.file_changes import edit_settings, encode_settings, read_settings
 from commands.setup.installation import write_file
+from common.paths import exists
 from config.property_file import read_text
 
 
@@ -26,7 +27,7 @@ def record_edit(file: Path, values: Mapping[str, str | None]) -> FileEdit:
 def apply_edit(edit: FileEdit) -> None:
     """Edits a configuration file for an upgrade, keeping the file's owner and mode. A second call changes nothing."""
     file = Path(edit.file)
-    if not file.exists():
+    if not exists(file):
         return
     text = edit_settings(file, edit.select_changes(read_settings(file)))
     if read_header(text) == edit.old_header:

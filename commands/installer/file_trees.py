@@ -11,6 +11,8 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
+from common.paths import is_directory, is_symlink
+
 
 def list_differences(original: Path, copy: Path) -> Iterator[Path]:
     """Yields the relative paths that are missing or different in `copy`, each folder before its contents."""
@@ -48,15 +50,15 @@ def _list_paths(folder: Path) -> list[Path]:
 
 
 def _is_folder(path: Path) -> bool:
-    return path.is_dir() and not path.is_symlink()
+    return is_directory(path) and not is_symlink(path)
 
 
 def _is_equal(original: Path, copy: Path) -> bool:
     try:
         if (original.lstat().st_mode ^ copy.lstat().st_mode) & ~stat.S_ISGID:  # A new folder inherits that bit.
             return False
-        if original.is_symlink():
+        if is_symlink(original):
             return original.readlink() == copy.readlink()
-        return original.is_dir() or filecmp.cmp(original, copy, shallow=False)
+        return is_directory(original) or filecmp.cmp(original, copy, shallow=False)
     except OSError:  # It is missing, or the disk cannot read it.
         return False

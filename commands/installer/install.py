@@ -32,6 +32,7 @@ from commands.setup.units import UNIT_FOLDER
 from commands.terminal.rows import warn
 from common.listing import some_of
 from common.packages import RELEASE_FILE
+from common.paths import exists, is_regular_file, is_symlink
 from config.property_file import read_text
 
 
@@ -74,7 +75,7 @@ def _find_environment(releases: Releases, node: LocalNode) -> Path | None:
     programs += [releases.command, releases.locate_python(VENV), *(each.resolve() for each in releases.links)]
     for program in programs:
         script = program.with_name("barnabas")
-        if (program.parent.parent / VENV_MARKER).exists() and script.is_file() and not script.is_symlink():
+        if exists(program.parent.parent / VENV_MARKER) and is_regular_file(script) and not is_symlink(script):
             return program.parent.parent
     return None
 
@@ -82,7 +83,7 @@ def _find_environment(releases: Releases, node: LocalNode) -> Path | None:
 def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) -> None:
     links = [releases.current, *releases.links, *([] if environment else [releases.command])]
     for link in links:
-        if link.exists() and not link.is_symlink():
+        if exists(link) and not is_symlink(link):
             raise SetupError(f"{link} belongs to another installation: remove that, or move the file away")
 
 
@@ -118,7 +119,7 @@ def _run_downgrade_checks(releases: Releases) -> None:
     no such checks.
     """
     checks = releases.current / CHECKS_FILE
-    if checks.exists():
+    if exists(checks):
         words = [sys.executable, "-I", str(checks), str(releases.prefix)]
         done = subprocess.run(words, capture_output=True, text=True, errors="replace", check=False)
         if done.returncode:
@@ -129,14 +130,14 @@ def _run_downgrade_checks(releases: Releases) -> None:
 
 def _check_program(program: Path, releases: Releases, node: LocalNode) -> None:
     settings = node.installation.server_settings
-    arguments = [str(settings)] if node.units and settings.exists() else []
+    arguments = [str(settings)] if node.units and exists(settings) else []
     done = subprocess.run([program, "package-installer", "check", *arguments], check=False)
     if done.returncode:
         raise SetupError(f"the new program has failed its check with exit code {done.returncode}. Nothing was changed")
     user = node.installation.find_service_user() if node.units else None
     if user is None:
         return
-    folders = [each for each in (releases.command.parent, releases.folder) if each.exists()]
+    folders = [each for each in (releases.command.parent, releases.folder) if exists(each)]
     for words in ([str(program), "version"], *(["test", "-x", str(each)] for each in folders)):
         if not succeeds_as(user.pw_uid, words):
             raise SetupError(

@@ -28,6 +28,7 @@ from commands.setup.services import NODE_UNIT, STOP_S, WATCH_UNIT, run_tool
 from commands.setup.unit_file import parse_unit
 from commands.setup.units import UNIT_FOLDER, update_unit_exceptions
 from commands.terminal.rows import warn
+from common.paths import exists, is_directory, is_regular_file
 
 EXEC_START: Final = "Service.ExecStart"
 _STOP_ADVICE: Final = "To accept an outage, first stop the node: sudo systemctl stop barnabas"
@@ -49,14 +50,14 @@ class LocalNode:
         """The ExecStart command line of each systemd unit that belongs to this installation."""
         if (releases.is_system or self.units) and os.geteuid() != 0:
             raise SetupError("this changes the machine's installation: run it with sudo")
-        if releases.prefix.exists():
+        if exists(releases.prefix):
             lock_folder(releases.prefix)
         self.state = NodeState.ABSENT
         self.has_key = False
         if NODE_UNIT in self.units:
             self.installation.lock()
             self.state = _read_state(NODE_UNIT)
-            self.has_key = self.installation.is_set_up and self.installation.key.exists()
+            self.has_key = self.installation.is_set_up and exists(self.installation.key)
 
     @cached_property
     def setup(self) -> NodeSetup:
@@ -145,7 +146,7 @@ def _read_command_lines() -> dict[str, str]:
     """
     lines = {}
     for unit in (NODE_UNIT, WATCH_UNIT):
-        if SYSTEMD_MARKER.is_dir() and (UNIT_FOLDER / unit).is_file():
+        if is_directory(SYSTEMD_MARKER) and is_regular_file(UNIT_FOLDER / unit):
             text = run_tool("systemctl", "cat", unit).replace("\\\n", " ")
             lines[unit] = parse_unit(text).get(EXEC_START, "").rpartition("\n")[2]
     return lines

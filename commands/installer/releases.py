@@ -35,6 +35,7 @@ from commands.setup.installation import PRIVATE, PUBLIC, make_folder, rename_dur
 from commands.setup.plan import SetupError
 from commands.setup.services import run_tool
 from common.packages import RELEASE_FILE
+from common.paths import exists, is_directory, is_symlink
 
 SYSTEM_PREFIX: Final = downgrade_checks.SYSTEM_PREFIX
 LINK_FOLDER: Final = Path("/usr/local/bin")
@@ -81,9 +82,9 @@ class Releases:
         return {LINK_FOLDER / each.name: each for each in commands}
 
     def read_active(self) -> str | None:
-        if self.command.is_symlink():
-            return self.current.readlink().name if self.current.is_symlink() else None
-        return VENV if self.command.exists() else None
+        if is_symlink(self.command):
+            return self.current.readlink().name if is_symlink(self.current) else None
+        return VENV if exists(self.command) else None
 
     def read_upgrade(self) -> Upgrade | None:
         try:
@@ -139,7 +140,7 @@ class Releases:
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
         target = self.folder / release
-        if target.is_dir() and not target.is_symlink():
+        if is_directory(target) and not is_symlink(target):
             repair_copy(temporary, target)
             run_tool("sync", "-f", str(target))
             self._clear_temporary()
@@ -196,7 +197,7 @@ class Releases:
 
     def restore_links(self) -> None:
         for link, command in self.links.items():
-            if command.exists() and not (link.is_symlink() and link.readlink() == command):
+            if exists(command) and not (is_symlink(link) and link.readlink() == command):
                 _set_link(link, command)
 
     def _put_on_path(self, command: Path) -> None:
@@ -224,7 +225,7 @@ class Releases:
 
         A folder is renamed first, so that a half-deleted one is never mistaken for a release.
         """
-        if path.is_dir() and not path.is_symlink():
+        if is_directory(path) and not is_symlink(path):
             try:
                 rename_durably(path, self._clear_temporary())
             except OSError as error:
@@ -237,7 +238,7 @@ class Releases:
 
     def _clear_temporary(self) -> Path:
         temporary = self.prefix / _TEMPORARY
-        if temporary.exists():
+        if exists(temporary):
             shutil.rmtree(temporary)
         return temporary
 
@@ -266,7 +267,7 @@ def _write_if_changed(file: Path, content: bytes, mode: int) -> None:
 
     Skipping the write lets a user repeat a successful installer command even if the disk is full.
     """
-    if not (file.exists() and file.read_bytes() == content):
+    if not (exists(file) and file.read_bytes() == content):
         write_file(file, content, mode)
 
 

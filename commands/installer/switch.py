@@ -25,6 +25,7 @@ from commands.installer.rules import (
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.services import WATCH_UNIT, run_tool
 from commands.terminal.rows import warn
+from common.paths import exists
 from protocol.features import supported_features
 
 _PRINT_FEATURES: Final = """\
@@ -141,7 +142,7 @@ class Switch:
         verb = "already runs" if upgrade.phase is Phase.DONE else "now runs"
         say(f"{self._releases.command} {verb} {describe_release(upgrade.target)}.", *self._describe_way_back())
         if node.state is NodeState.ABSENT:
-            if self._releases.is_system and node.installation.key.exists():
+            if self._releases.is_system and exists(node.installation.key):
                 say("To get this machine's node back, repeat its `sudo barnabas init` or `sudo barnabas join`.")
             elif upgrade.previous is None:
                 manual = self._releases.current / "manual"

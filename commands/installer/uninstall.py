@@ -22,6 +22,7 @@ from commands.setup.services import SystemdService, run_tool
 from commands.setup.units import UNIT_FOLDER
 from common.listing import some_of
 from common.packages import find_package_prefix
+from common.paths import exists, is_directory, is_symlink
 
 
 def run(options: argparse.Namespace) -> None:
@@ -72,12 +73,12 @@ def list_program_paths(releases: Releases) -> list[Path]:
     active = [each for each in stored if each.name == releases.read_active()]
     paths = [releases.rollback_command, releases.upgrade_file, *releases.list_leftovers()]
     paths += [each for each in stored if each not in active]
-    if (prefix / VENV_MARKER).exists():
+    if exists(prefix / VENV_MARKER):
         paths += [prefix / name for name in ("include", "lib64", "lib")]
         paths += [each for each in prefix.glob("bin/*") if each not in (releases.command, releases.rollback_command)]
         paths += [prefix / ".gitignore", prefix / VENV_MARKER]
     paths += [link for link, target in releases.links.items() if link.resolve() == target.resolve()]
-    paths += [releases.command, *filter(Path.is_symlink, [releases.current]), *active]
+    paths += [releases.command, *filter(is_symlink, [releases.current]), *active]
     return [each for each in paths if os.path.lexists(each)]
 
 
@@ -88,10 +89,10 @@ def list_kept(installation: Installation) -> dict[str, str]:
     settings = read_settings(installation.server_settings)
     names = ",".join(settings.get(key, "") for key in ("log.dirs", "log.dir", "metadata.log.dir"))
     folders = [installation.folder / each.strip() for each in names.split(",") if each.strip()]
-    kept = {str(each): "data" for each in folders or filter(Path.exists, [SYSTEM_DATA.parent])}
-    for path in filter(Path.exists, (installation.folder, *sorted(UNIT_FOLDER.glob("barnabas*.service.d")))):
+    kept = {str(each): "data" for each in folders or filter(exists, [SYSTEM_DATA.parent])}
+    for path in filter(exists, (installation.folder, *sorted(UNIT_FOLDER.glob("barnabas*.service.d")))):
         kept[str(path)] = "settings"
-    if installation.key.exists():
+    if exists(installation.key):
         kept[str(installation.key)] = "key"
     for key, purpose in (("barnabas.backup.url", "backup"), ("barnabas.tiered.url", "tiered")):
         if url := settings.get(key):
@@ -134,4 +135,4 @@ def _remove_unit(installation: Installation, unit: str, copy: Path) -> None:
 
 
 def _is_folder(path: Path) -> bool:
-    return path.is_dir() and not path.is_symlink()
+    return is_directory(path) and not is_symlink(path)

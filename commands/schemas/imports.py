@@ -17,6 +17,7 @@ from client.schemas.registry import DEPTH_MAX, PROTOBUF, Definition, Reference, 
 from commands.schemas.files import read_schema
 from commands.schemas.subjects import check_locally, live_versions, parse_versions, prefix_errors, register
 from common.escaping import escape
+from common.paths import is_regular_file
 
 if TYPE_CHECKING:
     from schemas import Schema
@@ -122,7 +123,10 @@ class ImportRegistrar:
     def _find(self, path: str, importer: str) -> str:
         if path.startswith("/") or ".." in PurePosixPath(path).parts or not path.isprintable():
             raise ClientError(f"{importer} imports {path!r}, which is not a path inside a folder")
-        found = next((file for folder in self._folders if (file := Path(folder, path)).is_file()), None)
+        try:
+            found = next(filter(is_regular_file, (Path(folder, path) for folder in self._folders)), None)
+        except OSError as error:
+            raise ClientError(f"{importer} imports {error.filename}, which cannot be read: {error.strerror}") from None
         if found is None:
             raise ClientError(f"{importer} imports {path!r}, which is not in {' or '.join(self._folders)}")
         return str(found)

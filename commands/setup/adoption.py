@@ -15,6 +15,7 @@ from commands.setup.installation import make_folder, rename_durably
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import SetupError
 from commands.setup.rules.adopting import CopyTarget, SourceCluster, check_copy, check_whole_cluster
+from common.paths import exists, is_regular_file, is_symlink
 from common.quantities import size_text
 from fsck.metadata_salvage import SalvagedMetadata
 from storage.checkpoints import LOCK
@@ -44,10 +45,10 @@ def plan_adoption(setup: NodeSetup, source: Path) -> None:
     data = setup.node.data
     if read_identity(data) != read_identity(source):
         check_empty(data)
-        size = sum(each.stat().st_size for each in source.rglob("*") if each.is_file())
+        size = sum(each.stat().st_size for each in source.rglob("*") if is_regular_file(each))
         free = shutil.disk_usage(find_existing_parent(data)).free
         is_inside = data.resolve().is_relative_to(source.resolve())
-        is_occupied = data.exists() and (any(data.iterdir()) or data.is_mount() or data.is_symlink())
+        is_occupied = exists(data) and (any(data.iterdir()) or data.is_mount() or is_symlink(data))
         check_copy(source, size, CopyTarget(data, free, is_inside, is_occupied))
         setup.plan.add(f"Copy {source} to {data} ({size_text(size)})", lambda: _copy(source, data))
     setup.plan.add(f"Give {data} to the node", lambda: setup.installation.give_to_service(data, with_contents=True))
@@ -57,7 +58,7 @@ def _copy(source: Path, data: Path) -> None:
     """Copies a node's data folder to `data`. The copy has a temporary name until it is complete and synced."""
     files = DiskFiles()
     partial = data.with_name(f".{data.name}.copying")
-    if partial.exists():
+    if exists(partial):
         shutil.rmtree(partial)
     make_folder(data.parent, 0o755)
     lock = files.lock(str(source / LOCK))

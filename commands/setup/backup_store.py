@@ -19,6 +19,7 @@ from commands.setup.plan import Plan, SetupError
 from commands.setup.services import STORE_PREFIXES, build_environment
 from commands.setup.units import choose_user_id
 from commands.terminal.rows import warn
+from common.paths import is_directory
 from restore.errors import RestoreError
 from restore.store_access import open_retrying_store
 from storage.backup import opening
@@ -99,7 +100,7 @@ def open_raw_store(installation: Installation, key: ClusterKey) -> Iterator[Obje
     Otherwise a check could pass with the user's credentials, although the node's credentials do not work.
     """
     assert key.backup_url is not None
-    if (folder := find_folder(key)) is not None and not folder.is_dir():
+    if (folder := find_folder(key)) is not None and not is_directory(folder):
         raise SetupError(f"the backup's folder {folder} does not exist: mount or create it")
     try:
         with use_node_environment(installation, key.backup_variables):

@@ -25,6 +25,7 @@ from commands.setup.plan import SetupError
 from commands.setup.rules import security
 from commands.setup.rules import settings as rules
 from commands.terminal.rows import warn
+from common.paths import exists, is_directory
 from config.authorizer import ALLOW_EVERYONE, SUPER_USERS, is_everyone_allowed
 from config.backup_secret import SECRET_KEY
 from config.broker_changes import alternatives
@@ -182,7 +183,7 @@ class SettingsPlanner:
     def _check(self, settings: Mapping[str, str]) -> None:
         for name, value in settings.items():
             path = self._setup.installation.folder / value
-            if is_path(find_table_name(name, settings) or name) and not path.exists():
+            if is_path(find_table_name(name, settings) or name) and not exists(path):
                 raise SetupError(
                     f"{name} names {path}, which this machine lacks. Copy or mount it, or give that key another value "
                     "with --settings FILE"
@@ -201,7 +202,7 @@ class SettingsPlanner:
         installation = self._setup.installation
         location = tiered_location(config)
         if location.scheme == "file":
-            if config.barnabas_tiered_url and not Path(location.bucket).is_dir():
+            if config.barnabas_tiered_url and not is_directory(Path(location.bucket)):
                 raise SetupError(
                     f"the cluster keeps old records in {location.bucket}, which all nodes must share. Mount it, or "
                     "give barnabas.tiered.url another value with --settings FILE"

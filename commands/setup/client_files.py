@@ -16,6 +16,7 @@ from commands.setup.installation import PRIVATE, Installation, make_folder, writ
 from commands.setup.members import Membership
 from commands.setup.node_settings import CLIENTS, load_config
 from commands.setup.plan import Plan, SetupError
+from common.paths import exists
 from credentials.errors import CredentialsError
 from credentials.outgoing import read_file
 from credentials.stores import trusted_certificates
@@ -71,8 +72,8 @@ def read_password(folder: Path, access: ClusterAccess, user: str) -> str | None:
     Raises SetupError if the folder has unrelated files, or belongs to another Kafka user or cluster.
     """
     check_writable(folder)
-    if not (folder / LOGIN_FILE).exists():
-        if folder.exists() and any(each.name != f".{LOGIN_FILE}.tmp" for each in folder.iterdir()):
+    if not exists(folder / LOGIN_FILE):
+        if exists(folder) and any(each.name != f".{LOGIN_FILE}.tmp" for each in folder.iterdir()):
             raise SetupError(f"{folder} has other files: name a new folder with --output")
         return None
     login = read_properties(str(folder / LOGIN_FILE))
@@ -96,13 +97,13 @@ def plan_client_files(
         if content.since_version > version:
             continue
         settings = dict(content.connection)
-        if updates_settings or (version >= VERSION and not file.exists()):
+        if updates_settings or (version >= VERSION and not exists(file)):
             present = read_settings(file)
             settings |= {key: value for key, value in content.defaults.items() if key not in present}
         changes += plan_settings(file, {}, settings, PRIVATE)
         purposes[name] = content.purpose
     changes += plan_content(folder / CA_FILE, access.ca, PRIVATE)
-    if not (folder / ".gitignore").exists():
+    if not exists(folder / ".gitignore"):
         changes += plan_content(folder / ".gitignore", "*\n", PRIVATE)
     if changes:
         details = [line for each in changes for line in each.description]
@@ -112,12 +113,12 @@ def plan_client_files(
 
 def _write(folder: Path, changes: Sequence[FileChange]) -> None:
     is_root = os.geteuid() == 0
-    for each in reversed([each for each in (folder, *folder.parents) if not each.exists()]):
+    for each in reversed([each for each in (folder, *folder.parents) if not exists(each)]):
         make_folder(each, 0o700)
         if is_root:  # The person behind sudo has to copy the files to the application.
             os.chown(each, int(os.environ.get("SUDO_UID", 0)), int(os.environ.get("SUDO_GID", 0)))
     for change in changes:
-        exists = change.file.exists()
-        old = (change.file if exists else folder).stat()
-        mode = old.st_mode & 0o777 if exists else change.mode
+        is_present = exists(change.file)
+        old = (change.file if is_present else folder).stat()
+        mode = old.st_mode & 0o777 if is_present else change.mode
         write_file(change.file, change.content, mode, (old.st_uid, old.st_gid) if is_root else None)

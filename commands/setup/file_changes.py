@@ -16,6 +16,7 @@ from commands.setup.default_changes import Upgrade, format_header, plan_upgrade,
 from commands.setup.environment_file import read_lines, read_variables, set_variables
 from commands.setup.plan import SetupError
 from commands.setup.unit_file import edit_unit, parse_unit
+from common.paths import exists
 from common.text_encoding import LATIN_1, decode_bytes
 from common.version import __version__
 from config.checks import find_key
@@ -77,14 +78,14 @@ def read_settings(file: Path) -> Mapping[str, Any]:
     """Returns the keys and values of a properties, environment, unit or JSON file. The result is empty for a missing
     file.
     """
-    return _FORMATS[file.suffix].read(file) if file.exists() else {}
+    return _FORMATS[file.suffix].read(file) if exists(file) else {}
 
 
 def plan_content(file: Path, content: str, mode: int) -> list[FileChange]:
     """Plans to write a whole file, such as a certificate. Returns no change if the file already has this content."""
-    if file.exists() and file.read_bytes() == content.encode():
+    if exists(file) and file.read_bytes() == content.encode():
         return []
-    return [FileChange(file, content.encode(), mode, [f"{file.name}: {'replaced' if file.exists() else 'new'}"])]
+    return [FileChange(file, content.encode(), mode, [f"{file.name}: {'replaced' if exists(file) else 'new'}"])]
 
 
 def plan_settings(
@@ -106,7 +107,7 @@ def plan_settings(
     default values that have changed since it was written.
     """
     form = _FORMATS[file.suffix]
-    if not file.exists():
+    if not exists(file):
         text = form.edit(form.empty or f"{format_header()}. {_ADVICE}\n", {**after, **overrides})
         shown = [_describe(file, key, value) for key, value in overrides.items() if value != after.get(key)]
         return [FileChange(file, text.encode(), mode, [f"{file.name}: new", *shown])]

@@ -37,6 +37,7 @@ from commands.setup.rules.growing import check_nodes, choose_voters, find_low_de
 from commands.terminal.rows import warn
 from common.listing import some_of
 from common.machines import find_machines
+from common.paths import exists
 from config.single_node import CLUSTER_ID_KEY
 
 
@@ -99,7 +100,7 @@ def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
     key = keys.choose()
     local = local.with_key(cluster.update_addresses(key))
     low = find_low_defaults(member)
-    if (low or local.installation.restart_marker.exists()) and not local.was_running:
+    if (low or exists(local.installation.restart_marker)) and not local.was_running:
         start = local.installation.format_command("service", "start")
         raise SetupError(f"node {member.id} was started by hand, and cannot be restarted: stop it, and run `{start}`")
     # The file may have the new defaults already, while the node still runs with the low ones.

@@ -33,6 +33,7 @@ from commands.setup.plan import Plan, SetupError, wait_until_clear
 from commands.setup.rules.growing import Minimum, check_minimums, check_same_retention, check_space, find_held_up
 from common.listing import some_of
 from common.machines import Topology
+from common.paths import exists
 from common.quantities import pluralize, size_text
 from config.durability_keys import MIN_REPLICAS
 from protocol.errors import ErrorCode
@@ -82,7 +83,7 @@ class ReplicaGrowth:
             plan.add(
                 f"Give {pluralize(len(moves), 'partition')} three replicas, and copy {size}", self.replicate, details
             )
-        elif reassignments(self._client) or self._lowered_file.exists():
+        elif reassignments(self._client) or exists(self._lowered_file):
             plan.add("Finish the copies that have begun", self.replicate)
 
     def plan_minimums(self, plan: Plan) -> None:
@@ -151,7 +152,7 @@ class ReplicaGrowth:
 
         None means that the topic had no value of its own.
         """
-        return dict(json.loads(self._lowered_file.read_bytes())) if self._lowered_file.exists() else {}
+        return dict(json.loads(self._lowered_file.read_bytes())) if exists(self._lowered_file) else {}
 
     def _read_minimums(self) -> dict[str, Minimum]:
         client = self._client

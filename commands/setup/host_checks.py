@@ -21,6 +21,7 @@ from commands.setup.node_settings import NodeSpec, Ports, is_loopback
 from commands.setup.plan import SetupError
 from commands.setup.units import UNIT_PROGRAM
 from common.listing import some_of
+from common.paths import exists, is_directory
 from common.tcp import open_connection
 from fsck.metadata_salvage import SalvagedMetadata
 from protocol.errors import DecodeError
@@ -41,13 +42,13 @@ def open_installation(folder: str | None) -> Installation:
     """
     installation = Installation(folder)
     if installation.is_system:
-        if not SYSTEMD_MARKER.is_dir():
+        if not is_directory(SYSTEMD_MARKER):
             raise SetupError("this machine does not run systemd: add --dir FOLDER, which keeps the node in one folder")
         if os.geteuid() != 0:
             raise SetupError("this changes a system service: run it with sudo, or keep the node in a --dir FOLDER")
     else:
         check_writable(installation.folder)
-        if installation.key.exists() and (owner := installation.key.stat().st_uid) != os.geteuid():
+        if exists(installation.key) and (owner := installation.key.stat().st_uid) != os.geteuid():
             raise SetupError(f"the node in {installation.folder} belongs to user {owner}: run the command as that user")
     if foreign := installation.find_foreign_files():
         raise SetupError(
@@ -65,7 +66,7 @@ def find_existing_parent(path: Path) -> Path:
 
 def check_writable(folder: Path) -> None:
     existing = find_existing_parent(folder)
-    if not existing.is_dir():
+    if not is_directory(existing):
         raise SetupError(f"{existing} is not a folder")
     if not os.access(existing, os.W_OK | os.X_OK):
         raise SetupError(f"this user cannot write to {existing}")
@@ -129,7 +130,7 @@ def check_service_access(user_id: int, data: Path) -> None:
             "Install Barnabas in /opt/barnabas, readable for all; see 'On a server' in start/install.md of the manual"
         )
     check_can_enter(user_id, find_existing_parent(data.parent))
-    if data.is_dir() and data.stat().st_uid != user_id and read_identity(data) is None and list_contents(data):
+    if is_directory(data) and data.stat().st_uid != user_id and read_identity(data) is None and list_contents(data):
         raise _describe_not_empty(data)  # The service user would become the owner of these files.
 
 

@@ -25,6 +25,7 @@ from commands.setup.plan import SetupError
 from commands.setup.rules.backups import URL_KEY, choose_backup
 from commands.setup.rules.keys import check_not_outdated, check_same_cluster, is_replaced_by, merge_keys
 from commands.terminal.rows import warn
+from common.paths import exists
 from config.backup_secret import SECRET_VARIABLE, parse_secret
 from config.definition import ConfigError
 from config.single_node import CLUSTER_ID_KEY
@@ -95,8 +96,8 @@ class HostKeys:
         shows which URL is the newest, the result has the URL that the node already uses.
         """
         key, installation = self.base, self._installation
-        is_unproven = self._is_unproven and not installation.next_key.exists()
-        if is_unproven and installation.ca.exists() and not installation.trusts(key):
+        is_unproven = self._is_unproven and not exists(installation.next_key)
+        if is_unproven and exists(installation.ca) and not installation.trusts(key):
             raise SetupError(
                 f"{installation.key} has another CA than this node. If it is the newer key, run "
                 f"`{installation.format_command('replace-key', '--key', str(installation.key))}`. Otherwise replace "

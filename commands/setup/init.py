@@ -52,6 +52,7 @@ from commands.setup.users import (
 )
 from commands.terminal.rows import warn
 from common.listing import some_of
+from common.paths import exists
 from config.gateway import NORMALIZE_KEYS_KEY
 from config.retention_hold import choose_first_retention
 from protocol.extensions.files import RESTORE_IN_PROGRESS
@@ -171,7 +172,7 @@ def _plan_restored_cluster(installation: Installation, host: Host, options: argp
     setup, _ = _plan_host(installation, node, key)
     files = _plan_files(setup, options, keys.installed, WantedFiles(forces_reminder=True), point)
     if point is not None:
-        if not (node.data / RESTORE_IN_PROGRESS).exists():
+        if not exists(node.data / RESTORE_IN_PROGRESS):
             ask_about_empty(setup.plan, check_directories(installation, node, key.cluster_id))
         plan_restore(setup, point, options)
     setup.plan_backup_move(keys.candidates)  # Only now, because a restore that fails has moved nothing.
@@ -183,7 +184,7 @@ def _check_no_survivor(installation: Installation, host: Host, node: NodeSpec) -
 
     Directories that an interrupted restore has already formatted do not count.
     """
-    has_begun = host.has_restore_marker and (node.data / RESTORE_IN_PROGRESS).exists()
+    has_begun = host.has_restore_marker and exists(node.data / RESTORE_IN_PROGRESS)
     check_no_survivor(installation, host.state, [] if has_begun else read_directories(installation, node).formatted)
 
 
@@ -251,9 +252,9 @@ def _set_users(setup: NodeSetup) -> None:
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)
     with setup.connect() as client:
         serial = read_key_serial(client)
-        if installation.restore_marker.exists() and (serial or 0) < key.serial:
+        if exists(installation.restore_marker) and (serial or 0) < key.serial:
             installation.write(installation.users_marker, b"")
-        if installation.users_marker.exists():
+        if exists(installation.users_marker):
             set_built_in_users(client, key)
             installation.users_marker.unlink()
             wait_for_login([address], ca, ADMIN_USER, key.derive_password(ADMIN_USER))

@@ -16,6 +16,7 @@ from commands.connecting.target import ADMIN_FILE, DIRECTORY, SYSTEM_DIRECTORY
 from commands.setup.cluster_key import ClusterKey, read_key
 from commands.setup.plan import SetupError
 from common.node_folder import NODE_KEY_STORE
+from common.paths import exists, is_directory
 from config.single_node import CLUSTER_ID_KEY
 from storage.files import DiskFiles, make_dirs_durably, sync_all
 
@@ -75,17 +76,21 @@ class Installation:
 
     @property
     def is_set_up(self) -> bool:
-        return self.server_settings.exists() and CLUSTER_ID_KEY in read_properties(str(self.server_settings))
+        return exists(self.server_settings) and CLUSTER_ID_KEY in read_properties(str(self.server_settings))
 
     def require_set_up(self) -> None:
-        if self.server_settings.exists() and not os.access(self.server_settings, os.R_OK):
+        try:
+            is_denied = exists(self.server_settings) and not os.access(self.server_settings, os.R_OK)
+        except PermissionError:
+            is_denied = True
+        if is_denied:
             raise SetupError(f"{self.server_settings} cannot be read: run the command with sudo")
         if not self.is_set_up:
             hint = "; for a node that was set up with --dir, add that option" if self.is_system else ""
             raise SetupError(f"{self.folder} has no node that `barnabas init` or `barnabas join` has set up{hint}")
 
     def read_key(self) -> ClusterKey | None:
-        return read_key(self.key) if self.key.exists() else None
+        return read_key(self.key) if exists(self.key) else None
 
     def read_applied_key(self) -> ClusterKey | None:
         """Returns the cluster key that the node's files were generated from, or None if that is unknown.
@@ -93,7 +98,7 @@ class Installation:
         The key is read from a hidden file. `rm *` does not delete hidden files, so the file may be left over from an
         earlier cluster. It is therefore used only if its cluster id matches the one in server.properties.
         """
-        if not (self.applied_key.exists() and self.server_settings.exists()):
+        if not (exists(self.applied_key) and exists(self.server_settings)):
             return None
         key = read_key(self.applied_key)
         return key if read_properties(str(self.server_settings)).get(CLUSTER_ID_KEY) == key.cluster_id else None
@@ -110,18 +115,18 @@ class Installation:
     def trusts(self, key: ClusterKey) -> bool:
         """Whether the node's ca.pem contains the CA certificate from the cluster key `key`. The file may have other
         certificates too."""
-        return self.ca.exists() and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
+        return exists(self.ca) and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
 
     def find_foreign_files(self) -> list[Path]:
         """Returns the files that a setup command would overwrite, but that no setup command created.
 
         For example, they may belong to a node that was set up by hand.
         """
-        if self.key.exists() or self.founding_key.exists() or self.is_set_up:
+        if exists(self.key) or exists(self.founding_key) or self.is_set_up:
             return []
         stores = (self.ca, self.node_store, self.admin_store, self.admin_password)
         settings = (self.server_settings, self.admin_settings, self.registry_settings)
-        return [each for each in (*settings, *stores, self.node_variables, self.watch_variables) if each.exists()]
+        return [each for each in (*settings, *stores, self.node_variables, self.watch_variables) if exists(each)]
 
     def format_command(self, *words: str) -> str:
         """Returns a `barnabas` command line for the user to paste, with `sudo` or `--dir` as this installation
@@ -136,11 +141,11 @@ class Installation:
 
         This does nothing if the folder does not exist yet. `write` takes the lock when it creates the folder.
         """
-        if self._lock is None and self.folder.is_dir():
+        if self._lock is None and is_directory(self.folder):
             self._lock = lock_folder(self.folder)
 
     def write(self, file: Path, content: bytes, mode: int = PRIVATE) -> None:
-        if not self.folder.exists():
+        if not exists(self.folder):
             make_folder(self.folder, 0o755 if self.is_system else 0o700)
         self.lock()
         if mode == FOR_SERVICE and self.is_system:
@@ -181,7 +186,7 @@ def lock_folder(folder: Path) -> int:
 
 def make_folder(folder: Path, mode: int) -> None:
     """Durably creates a folder with `mode`, unless it exists. Missing parents get mode 755, whatever the umask is."""
-    if not folder.exists():
+    if not exists(folder):
         make_folder(folder.parent, 0o755)
         make_dirs_durably(DiskFiles(), str(folder))
         folder.chmod(mode)

@@ -42,6 +42,7 @@ from commands.setup.rules.backups import ReportedBackup, read_reported, select_r
 from commands.setup.summary import describe_host
 from commands.terminal.rows import warn
 from common.listing import some_of
+from common.paths import is_directory
 from config.cluster_settings import ClusterSettings
 from config.restore_keys import GENERATION
 from credentials.errors import HandshakeError
@@ -178,7 +179,7 @@ def _plan_backup_access(setup: NodeSetup, cluster: Membership, *, has_data: bool
     folder = backup_store.find_folder(key)
     # A new folder stays empty until all nodes have its URL.
     may_be_empty = has_data or not all(read_reported(each.settings).matches(key) for each in cluster.serving)
-    if folder is not None and not (folder.is_dir() and (may_be_empty or list_contents(folder))):
+    if folder is not None and not (is_directory(folder) and (may_be_empty or list_contents(folder))):
         raise SetupError(f"the cluster backs up to {folder}, which all nodes must share: mount it here too")
     secret_problem = None
     try:

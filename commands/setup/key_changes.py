@@ -9,6 +9,7 @@ from typing import Final
 from commands.setup.cluster_key import SETTINGS, ClusterKey, describe_changes
 from commands.setup.file_changes import FileChange, read_settings
 from commands.setup.installation import PRIVATE, Installation
+from common.paths import exists
 from config.backup_secret import SECRET_VARIABLE
 
 PASS_ON: Final = "copy the key to each, and repeat its `barnabas join`"
@@ -90,7 +91,7 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
         "set it, with `barnabas init` on this machine"
         for file, before, after in files
         for name, value in after.items()
-        if file.exists() and before.get(name) == value != read_settings(file).get(name)
+        if exists(file) and before.get(name) == value != read_settings(file).get(name)
     ]
 
 

@@ -15,6 +15,7 @@ from commands.setup.installation import Installation
 from commands.setup.node_settings import NodeSpec, load_config
 from commands.setup.plan import Plan, SetupError
 from commands.setup.rules.joining import check_own_data
+from common.paths import is_directory
 from common.process_layout import find_own_folder
 from storage.directory_names import parse_name
 
@@ -70,7 +71,7 @@ def check_directories(installation: Installation, node: NodeSpec, cluster_id: st
         own = _find_own(each, node)
         if (identity := read_identity(own)) is not None:
             check_own_data(node._replace(data=each), identity, cluster_id)
-        if node.data in found.unformatted and (own / METADATA_DIRECTORY).is_dir():
+        if node.data in found.unformatted and is_directory(own / METADATA_DIRECTORY):
             raise SetupError(f"{each} has the node's metadata, so it must stay the first of log.dirs")
         if found.unformatted and own != each:
             raise SetupError(

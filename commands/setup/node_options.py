@@ -18,6 +18,7 @@ from commands.setup.installation import Installation
 from commands.setup.node_settings import NodeSpec, choose_ports, read_spec
 from commands.setup.plan import SetupError
 from commands.setup.rules.host import Host, check_same_node
+from common.paths import exists
 from config.definition import ConfigError
 from config.key_scopes import find_table_name
 from config.property_file import read_properties
@@ -34,12 +35,12 @@ class GivenSettings(NamedTuple):
 def read_host(installation: Installation) -> Host:
     node = read_spec(installation) if installation.is_set_up else None
     return Host(
-        has_key=installation.key.exists(),
+        has_key=exists(installation.key),
         node=node,
         has_data=node is not None and read_identity(node.find_data()) is not None,
-        has_founding_key=installation.founding_key.exists(),
-        has_next_key=installation.next_key.exists(),
-        has_restore_marker=installation.restore_marker.exists(),
+        has_founding_key=exists(installation.founding_key),
+        has_next_key=exists(installation.next_key),
+        has_restore_marker=exists(installation.restore_marker),
     )
 
 

@@ -50,6 +50,7 @@ from commands.setup.services import NODE_UNIT, WATCH_UNIT, find_services, run_as
 from commands.setup.units import UNIT_FOLDER, choose_user_id, create_service_user, plan_units, update_unit_exceptions
 from commands.terminal.rows import warn
 from common.listing import some_of
+from common.paths import exists
 from common.quantities import pluralize
 from config.gateway import REST_HTTPS_KEY
 
@@ -144,7 +145,7 @@ class NodeSetup:
         return connect_with_key(self.key, [self.node.broker_address, *self.key.brokers])
 
     def plan_host(self) -> None:
-        for file in filter(Path.exists, (self.installation.node_variables, self.installation.watch_variables)):
+        for file in filter(exists, (self.installation.node_variables, self.installation.watch_variables)):
             warn(*find_misread_lines(file, is_for_systemd=self.installation.is_system))
         if not self.was_running:
             check_unused(self.node.find_data())
@@ -194,7 +195,7 @@ class NodeSetup:
         )
         needs_restart = (
             wanted.forces_restart
-            or installation.restart_marker.exists()
+            or exists(installation.restart_marker)
             or _affects(changes, read_at_start)
             # The user may have put the new URL into the file already, without a restart.
             or (applied or stored or self.key).backup != self.key.backup
@@ -202,7 +203,7 @@ class NodeSetup:
         if wanted.key_file is None:
             first, last = plan_key_files(installation, self.key, old_key)
             notice = build_notice(installation, self.key, before, is_required=wanted.forces_reminder)
-            if not notice and installation.key_notice.exists():
+            if not notice and exists(installation.key_notice):
                 notice = installation.key_notice.read_text("utf-8").splitlines()
         else:
             first, last, notice = plan_key_file(wanted.key_file, self.key, old_key), [], []
@@ -212,7 +213,7 @@ class NodeSetup:
             write = partial(self._write, first, notice, [*changes, *last], needs_restart=needs_restart)
             self.plan.add(f"Write the files in {installation.folder}", write, details)
         # A host that joins takes its receivers from the key, and may have no way out to them.
-        inherited = {} if installation.watch_variables.exists() else self.key.watch_variables
+        inherited = {} if exists(installation.watch_variables) else self.key.watch_variables
         return PlannedFiles(needs_restart, {**inherited, **wanted.receivers})
 
     def _move_first_directory(self, old_node: NodeSpec) -> dict[str, str | None]:
@@ -243,7 +244,7 @@ class NodeSetup:
             (installation.node_store, NODE_NAME, self.node.host),
             (installation.admin_store, ADMIN_USER, None),
         ):
-            if not (store.exists() and authority.has_issued(store.read_bytes(), host)):
+            if not (exists(store) and authority.has_issued(store.read_bytes(), host)):
                 changes += plan_content(store, authority.issue(name, host), FOR_SERVICE)
         changes += plan_content(installation.admin_password, f"{key.derive_password(ADMIN_USER)}\n", FOR_SERVICE)
         plan_file = partial(plan_settings, is_upgrade=wanted.is_upgrade)
@@ -363,7 +364,7 @@ class NodeSetup:
         """
         if self.was_running:
             self.wait_until_responding(str(self.node.broker_address))
-        elif self.installation.restart_marker.exists():
+        elif exists(self.installation.restart_marker):
             self.start_and_wait()
             return NodeSetup(self.plan, self.installation, self.node, self.key)
         return self
@@ -374,7 +375,7 @@ class NodeSetup:
 
     def start(self) -> None:
         """Starts the node's service. A running node is restarted only if its files have changed."""
-        if self.installation.restart_marker.exists():
+        if exists(self.installation.restart_marker):
             self.services.node.stop()
         if self.installation.is_system:
             update_unit_exceptions(self.installation, load_config(self.installation))

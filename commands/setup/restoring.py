@@ -24,6 +24,7 @@ from commands.setup.rules.keys import choose_restored_key
 from commands.setup.services import run_as_service
 from commands.setup.users import find_key_serial
 from commands.terminal.rows import warn
+from common.paths import exists
 from common.quantities import duration_text
 from common.times import time_text
 from protocol.extensions.files import RESTORE_IN_PROGRESS
@@ -105,7 +106,7 @@ def choose_point(
     Raises SetupError if a node of the original cluster still responds, because a restore would then split the cluster.
     The nodes' addresses come from the cluster key `saved`.
     """
-    has_begun = (data / RESTORE_IN_PROGRESS).exists()
+    has_begun = exists(data / RESTORE_IN_PROGRESS)
     if not has_begun:
         if read_identity(data) is not None:
             return None

@@ -22,6 +22,7 @@ from commands.connecting.target import DIRECTORY, PROFILE
 from commands.setup.environment_file import read_variables
 from commands.setup.installation import PRIVATE, Installation
 from commands.setup.plan import SetupError, wait_until_clear
+from common.paths import exists
 from storage.disk_lock import DiskLock
 
 PROGRAM: Final = (sys.executable, "-P", str(ENTRY))
@@ -100,7 +101,7 @@ class BackgroundProcess:
     def start(self) -> None:
         if self.is_running():
             return
-        variables = read_variables(self._variables) if self._variables.exists() else {}
+        variables = read_variables(self._variables) if exists(self._variables) else {}
         with (
             self._lock.open("ab") as lock,
             open(os.open(self._log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, PRIVATE), "ab") as log,

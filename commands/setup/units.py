@@ -19,6 +19,7 @@ from commands.setup.plan import SetupError
 from commands.setup.services import NODE_UNIT, WATCH_UNIT, run_tool
 from commands.setup.unit_file import parse_unit
 from common.packages import find_package_prefix
+from common.paths import exists
 from config.node_config import NodeConfig
 from storage.remote.errors import InvalidLocationError
 from storage.remote.location import parse_url
@@ -71,7 +72,7 @@ def plan_units(installation: Installation, old_data: Path, data: Path, *, is_upg
     for name in _TEMPLATES:
         file = UNIT_FOLDER / name
         text = build_unit(name, data)
-        if not file.exists():
+        if not exists(file):
             changes.append(FileChange(file, text.encode(), PUBLIC, [f"{file}: new"]))
         elif not has_header(file.read_text(errors="replace")):
             if not installation.is_set_up:
@@ -97,7 +98,7 @@ def build_unit(name: str, data: Path) -> str:
 def update_unit_exceptions(installation: Installation, config: NodeConfig) -> None:
     """Adapts a generated systemd unit to the folders and ports in server.properties, by writing drop-in files."""
     unit = UNIT_FOLDER / NODE_UNIT
-    text = unit.read_text(errors="replace") if unit.exists() else ""
+    text = unit.read_text(errors="replace") if exists(unit) else ""
     if not has_header(text):
         return
     _write_drop_in(installation, "10-disks.conf", "Unit", build_mount_dependencies(installation, config))

@@ -22,6 +22,7 @@ from commands.records.text_input import as_utf8, lines_of
 from commands.sql.columns import Origin
 from commands.sql.syntax import Query, quote
 from commands.sql.table import Context, Table
+from common.paths import is_regular_file
 
 _ORIGINS: Final = {
     **dict.fromkeys((".csv", ".tsv"), Origin.CSV_FILE),
@@ -54,7 +55,19 @@ class _File(io.BufferedReader):
 
 def is_file(name: str) -> bool:
     """Whether a table name in a query refers to a local file that `load_file` can read."""
-    return Path(name).suffix.lower() in _ORIGINS and Path(name).is_file()
+    return Path(name).suffix.lower() in _ORIGINS and _is_present(name)
+
+
+def is_parquet_file(name: str) -> bool:
+    """Whether a table name in a query refers to a local Parquet file, which DuckDB reads itself."""
+    return name.lower().endswith(".parquet") and _is_present(name)
+
+
+def _is_present(name: str) -> bool:
+    try:
+        return is_regular_file(Path(name))
+    except OSError as error:
+        raise ClientError(f"{name} cannot be read: {error.strerror}") from None
 
 
 def load_file(context: Context, name: str, *, unescapes_formulas: bool) -> tuple[Table, list[str]]:

@@ -26,7 +26,7 @@ from commands.schemas.locator import has_registry, named_url, registry_of
 from commands.sql.columns import TypeOptions
 from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
-from commands.sql.files import describe_guesses, is_file, load_file
+from commands.sql.files import describe_guesses, is_file, is_parquet_file, load_file
 from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
 from commands.sql.losses import describe_losses
 from commands.sql.output import FORMATS, print_result, write_result
@@ -151,7 +151,7 @@ class _Loader:
             table, warnings = load_file(context, name, unescapes_formulas=self._options.escape_formulas is not False)
             self._tables.append(table)
             self._warn(name, warnings)
-        parquet = {name for name in names if name.lower().endswith(".parquet") and Path(name).is_file()}
+        parquet = set(filter(is_parquet_file, names))
         if names - files - parquet or query.lists_tables:
             with client_of(self._options) as client:
                 self._load_topics(client, context, query, files | parquet)

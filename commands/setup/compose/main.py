@@ -28,6 +28,7 @@ from commands.setup.plan import SetupError
 from commands.setup.users import generate_password
 from common.escaping import escape
 from common.exits import FAILED, OK
+from common.paths import exists
 from config.property_writer import set_properties
 
 _NODES: Final = ("node1", "node2", "node3")
@@ -69,7 +70,7 @@ def _write_secrets(secrets: Path, users: Sequence[str]) -> None:
     folders = _list_client_folders(secrets)
     for user in users:
         saved = secrets / _CLIENTS / f"{user}.properties"
-        password = _read_password(saved) if saved.exists() else generate_password()
+        password = _read_password(saved) if exists(saved) else generate_password()
         for folder in folders:
             _write_client(folder, user, password)
         _write_text(secrets / f"{user}.password", f"{password}\n")
@@ -77,7 +78,7 @@ def _write_secrets(secrets: Path, users: Sequence[str]) -> None:
 
 def _write_cluster_settings(secrets: Path) -> None:
     password_file = secrets / f"{REGISTRY_USER}.password"
-    password = password_file.read_text().rstrip("\n") if password_file.exists() else ""
+    password = password_file.read_text().rstrip("\n") if exists(password_file) else ""
     password = password or generate_password()
     _write_text(password_file, f"{password}\n")
     login = {f"kafkastore.{key}": value for key, value in build_login(REGISTRY_USER, password).items()}
@@ -152,5 +153,5 @@ def _write_settings(file: Path, settings: Mapping[str, Any], mode: int = PRIVATE
 
 
 def _write_text(file: Path, text: str, mode: int = PRIVATE) -> None:
-    if not file.exists() or file.read_bytes() != text.encode():
+    if not exists(file) or file.read_bytes() != text.encode():
         write_file(file, text.encode(), mode)

@@ -16,6 +16,7 @@ from commands.setup.certificates import Authority, build_authority, create_autho
 from commands.setup.client_files import CA_FILE
 from commands.setup.installation import PRIVATE, PUBLIC, write_file
 from commands.setup.plan import SetupError, say
+from common.paths import exists
 from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 
 _SCRIPT_CA_NAME: Final = "Our own authority"
@@ -29,9 +30,9 @@ from the key and this name.
 def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Sequence[str]]) -> None:
     ca_file = folder / CA_FILE
     stores = {folder / f"{name}.pem": hosts for name, hosts in hosts_by_name.items()}
-    if not ca_file.exists():
-        if not key_file.exists():
-            if present := [each.name for each in stores if each.exists()]:
+    if not exists(ca_file):
+        if not exists(key_file):
+            if present := [each.name for each in stores if exists(each)]:
                 raise SetupError(f"{ca_file} is missing: put it back, or delete {', '.join(present)} to get a new CA")
             new = create_authority()
             write_file(key_file, (encode_key(new.private_key) + new.pem).encode(), PRIVATE)
@@ -39,7 +40,7 @@ def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Seque
         say(f"made {ca_file}")
     ca = _read_certificate(ca_file)
     for store, hosts in stores.items():
-        if store.exists():
+        if exists(store):
             _renew(store, ca, key_file)
         else:
             _issue(store, _read_authority(ca, key_file), hosts)
@@ -89,7 +90,7 @@ def _recover_authority(key_file: Path) -> Authority:
 
 
 def _read_key(file: Path) -> ec.EllipticCurvePrivateKey:
-    if not file.exists():
+    if not exists(file):
         raise SetupError(f"the CA's key, {file}, is missing")
     try:
         key = load_pem_private_key(file.read_bytes(), None)
