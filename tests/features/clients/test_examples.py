@@ -52,8 +52,9 @@ def test_examples_work_one_after_the_other(tmp_path: Path) -> None:
         environ["BARNABAS_SCHEMA_REGISTRY"] = f"http://127.0.0.1:{port}"
         environ["BARNABAS_PROFILE"] = "none"
         for line in lines:
+            answer = " --yes" if line.startswith("topic trim") else ""  # It asks if there are records to delete.
             done = subprocess.run(
-                ["sh", "-c", f"{sys.executable} -m barnabas {line}"],
+                ["sh", "-c", f"{sys.executable} -m barnabas {line}{answer}"],
                 env=environ,
                 cwd=tmp_path,
                 stdin=subprocess.DEVNULL,
