@@ -9,7 +9,8 @@ break the node. Releases are installed side by side, and one link selects the cu
 - micromamba builds the runtime, and `tar` unpacks it. We wrote the package's shell script ourselves, because it must
   check glibc and the free space first, and unpack onto the file system of the installation.
 - An upgrade runs the code of the new release. A rollback runs the code of the previous release, and so works even if
-  the new release is broken. The two may have different Pythons and libraries.
+  the new release is broken. The two may have different Pythons and libraries. The exception is a virtual environment
+  from before 0.5.0: it has no installer, so the new release goes back to it.
 - The previous release cannot know which newer features make a rollback unsafe. So the new release writes checks for
   those features into the rollback script (`downgrade_checks.py`).
 - Links and files change while the old node still runs, and then systemd restarts it. So an interruption never leaves

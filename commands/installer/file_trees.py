@@ -14,6 +14,11 @@ from pathlib import Path
 from common.paths import is_directory, is_symlink
 
 
+def is_folder(path: Path) -> bool:
+    """Whether `path` is a folder, and not a symbolic link to one."""
+    return is_directory(path) and not is_symlink(path)
+
+
 def list_differences(original: Path, copy: Path) -> Iterator[Path]:
     """Yields the relative paths that are missing or different in `copy`, each folder before its contents."""
     return (each for each in _list_paths(original) if not _is_equal(original / each, copy / each))
@@ -28,13 +33,13 @@ def repair_copy(original: Path, copy: Path) -> None:
     `original` must be synced to disk, and on the same file system as `copy`.
     """
     for path in _list_paths(copy)[1:]:
-        if not os.path.lexists(original / path) or _is_folder(original / path) != _is_folder(copy / path):
-            if _is_folder(copy / path):
+        if not os.path.lexists(original / path) or is_folder(original / path) != is_folder(copy / path):
+            if is_folder(copy / path):
                 shutil.rmtree(copy / path)
             else:
                 (copy / path).unlink(missing_ok=True)
     for path in list(list_differences(original, copy)):
-        if _is_folder(original / path):
+        if is_folder(original / path):
             (copy / path).mkdir(exist_ok=True)
             shutil.copymode(original / path, copy / path)
         else:
@@ -47,10 +52,6 @@ def _list_paths(folder: Path) -> list[Path]:
     for parent, folders, files in os.walk(folder):
         paths += [Path(parent, name).relative_to(folder) for name in (*folders, *files)]
     return paths
-
-
-def _is_folder(path: Path) -> bool:
-    return is_directory(path) and not is_symlink(path)
 
 
 def _is_equal(original: Path, copy: Path) -> bool:

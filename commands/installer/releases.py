@@ -28,14 +28,14 @@ from typing import Final
 import msgspec
 
 from commands.installer import downgrade_checks
-from commands.installer.file_trees import list_differences, repair_copy
+from commands.installer.file_trees import is_folder, list_differences, repair_copy
 from commands.installer.processes import find_processes
 from commands.installer.rules import NO_PREVIOUS_RELEASE, VENV, Upgrade, is_older
 from commands.setup.installation import PRIVATE, PUBLIC, make_folder, rename_durably, write_file
 from commands.setup.plan import SetupError
 from commands.setup.services import run_tool
 from common.packages import RELEASE_FILE
-from common.paths import exists, is_directory, is_symlink
+from common.paths import exists, is_symlink
 
 SYSTEM_PREFIX: Final = downgrade_checks.SYSTEM_PREFIX
 LINK_FOLDER: Final = Path("/usr/local/bin")
@@ -53,9 +53,9 @@ The rest of the name is the installer's process id. The installer keeps the fold
 shows that the folder is still in use.
 """
 _ENVIRONMENT_ENTRY: Final = Path("installer", "__main__.py")
-"""The file in the release `venv` that a rollback runs with the virtual environment's Python.
+"""A file in the release `venv` that starts the virtual environment's program.
 
-The environment's own installer writes the rollback script again while it goes back, and names this file there.
+Installers up to 0.9.0 write the rollback script again while they go back, and make it run this file.
 """
 _RUN_OWN_PROGRAM: Final = b'import runpy\n\nrunpy.run_module("barnabas", run_name="__main__")\n'
 
@@ -140,7 +140,7 @@ class Releases:
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
         target = self.folder / release
-        if is_directory(target) and not is_symlink(target):
+        if is_folder(target):
             repair_copy(temporary, target)
             run_tool("sync", "-f", str(target))
             self._clear_temporary()
@@ -172,11 +172,10 @@ class Releases:
         Each release's code runs only on its own Python, because another one may be too old for it. The installer is
         that of `previous`, unless that is a virtual environment from before the first package, which has none.
         """
-        if previous != VENV:
-            return [str(self.locate_python(previous)), "-I", "-m", "barnabas"]
-        if any((self.folder / VENV / "python").glob("lib/*/site-packages/barnabas/_app/commands/installer")):
-            return [str(self.locate_python(VENV)), "-I", str(self.folder / VENV / _ENVIRONMENT_ENTRY)]
-        return [str(self.folder / release / "bin" / "barnabas")]
+        installer = "lib/*/site-packages/barnabas/_app/commands/installer"
+        if previous == VENV and not any((self.folder / VENV / "python").glob(installer)):
+            return [str(self.folder / release / "bin" / "barnabas")]
+        return [str(self.locate_python(previous)), "-I", "-m", "barnabas"]
 
     def _format_downgrade_checks(self, previous: str) -> list[str]:
         """Returns the lines of the rollback script that run the downgrade checks.
@@ -225,7 +224,7 @@ class Releases:
 
         A folder is renamed first, so that a half-deleted one is never mistaken for a release.
         """
-        if is_directory(path) and not is_symlink(path):
+        if is_folder(path):
             try:
                 rename_durably(path, self._clear_temporary())
             except OSError as error:

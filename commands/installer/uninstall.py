@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from commands.connecting.target import DIRECTORY
+from commands.installer.file_trees import is_folder
 from commands.installer.local_node import LocalNode
 from commands.installer.processes import find_processes
 from commands.installer.releases import SYSTEM_PREFIX, VENV_MARKER, Releases, find_node_folders
@@ -22,7 +23,7 @@ from commands.setup.services import SystemdService, run_tool
 from commands.setup.units import UNIT_FOLDER
 from common.listing import some_of
 from common.packages import find_package_prefix
-from common.paths import exists, is_directory, is_symlink
+from common.paths import exists, is_symlink
 
 
 def run(options: argparse.Namespace) -> None:
@@ -41,7 +42,7 @@ def run(options: argparse.Namespace) -> None:
     node = LocalNode(releases)
     kept = list_kept(node.installation) if releases.is_system or node.units else {}
     check_nothing_else_is_deleted(paths, kept)
-    if processes := sorted({each for path in filter(_is_folder, paths) for each in find_processes(path, node.units)}):
+    if processes := sorted({each for path in filter(is_folder, paths) for each in find_processes(path, node.units)}):
         raise SetupError(f"these processes still run the program: {some_of(processes)}. Stop them first")
     is_own_program = Path(sys.prefix).resolve().is_relative_to(releases.prefix.resolve())
     plan = Plan()
@@ -101,7 +102,7 @@ def list_kept(installation: Installation) -> dict[str, str]:
 
 
 def check_nothing_else_is_deleted(paths: Iterable[Path], kept: Mapping[str, str]) -> None:
-    for folder in filter(_is_folder, paths):
+    for folder in filter(is_folder, paths):
         places = [Path(each).resolve() for each in kept if os.path.isabs(each)]
         inside = [each for each in places if each.is_relative_to(folder.resolve())]
         inside += find_node_folders(folder)
@@ -132,7 +133,3 @@ def _remove_unit(installation: Installation, unit: str, copy: Path) -> None:
         run_tool("systemctl", "reset-failed", unit)
     file.unlink(missing_ok=True)
     run_tool("systemctl", "daemon-reload")
-
-
-def _is_folder(path: Path) -> bool:
-    return is_directory(path) and not is_symlink(path)
