@@ -57,7 +57,8 @@ def main() -> int:
 
 
 def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
-    if request.file in (STANDARD_INPUT, "/dev/stdin") or request.file.startswith("/dev/fd/") or _is_pipe(request.file):
+    is_descriptor = request.file in (STANDARD_INPUT, "/dev/stdin") or request.file.startswith("/dev/fd/")
+    if is_descriptor or Path(request.file).is_fifo():
         return ApplyReport(problems=["a node reads its file at each attempt, so it cannot be a pipe or standard input"])
     try:
         wanted = read_declarations(request.file)
@@ -170,10 +171,6 @@ class _Attempt:
                 plan.warnings.append(
                     f"a restart may bring deleted users, ACLs and schemas back: {HISTORY_KEY}: {error}"
                 )
-
-
-def _is_pipe(file: str) -> bool:
-    return os.path.exists(file) and Path(file).is_fifo()  # `is_fifo` alone raises without permission.
 
 
 def _registry(request: ApplyRequest) -> Registry:
