@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
-from operator import attrgetter
 from typing import Final
 
 import msgspec
@@ -33,6 +32,7 @@ from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.listeners import collect_listeners
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.log_dirs import collect_log_dirs
+from admin.diagnosis.metadata import ask_metadata, brokers_of, topics_of
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
@@ -45,11 +45,9 @@ from admin.diagnosis.snapshot import (
     Clock,
     Descriptors,
     Outcome,
-    Partition,
     Probe,
     Quorum,
     Snapshot,
-    Topic,
     Uncleanable,
     UnusableLog,
     Voter,
@@ -63,7 +61,7 @@ from client.broker_hosts import read_inter_broker_host
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
-from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
+from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
 from client.groups import SHARE
 from client.offsets import offsets_from
 from client.partial_reader import PartialReader
@@ -82,7 +80,6 @@ from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.extensions.voter_conditions import is_certificate_expired, is_certificate_expiring, is_metadata_disk_full
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_quorum import DescribeQuorumResponse
-from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 RETRY_TIMEOUT_S: Final = 5.0
 """How long one part of the snapshot is retried after a retriable error."""
@@ -474,37 +471,6 @@ class SnapshotCollector:
 
 def now_ms() -> int:
     return time.time_ns() // 1_000_000
-
-
-def ask_metadata(client: Client) -> MetadataResponse:
-    response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
-    check(response.error_code)
-    return response
-
-
-def brokers_of(response: MetadataResponse) -> list[Broker]:
-    return [
-        Broker(id=each.node_id, host=each.host, port=each.port, rack=each.rack)
-        for each in sorted(response.brokers, key=lambda each: each.node_id)
-    ]
-
-
-def topics_of(response: MetadataResponse) -> list[Topic]:
-    return [
-        Topic(
-            name=topic.name or "",
-            partitions=[
-                Partition(
-                    number=each.partition_index,
-                    leader=each.leader_id if each.leader_id >= 0 else None,
-                    replicas=each.replica_nodes,
-                    isr=each.isr_nodes,
-                )
-                for each in sorted(topic.partitions, key=attrgetter("partition_index"))
-            ],
-        )
-        for topic in sorted(response.topics, key=lambda each: each.name or "")
-    ]
 
 
 def _voters(replicas: Iterable[DescribeQuorumResponse.ReplicaState]) -> list[Voter]:

@@ -17,8 +17,8 @@ from enum import Enum, auto
 from functools import partial
 from typing import Final
 
-from admin.diagnosis.collector import ask_metadata, brokers_of, topics_of
 from admin.diagnosis.down_nodes import list_replica_holders
+from admin.diagnosis.metadata import ask_metadata, brokers_of, topics_of
 from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client

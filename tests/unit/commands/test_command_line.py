@@ -193,6 +193,14 @@ def test_help_imports_nothing_of_the_broker() -> None:
     assert done.strip() == "[]"
 
 
+def test_the_sampler_of_group_list_does_not_import_the_checks_of_doctor() -> None:
+    code = (
+        "import sys\nimport commands.client.group, admin.diagnosis.sampler\n"
+        "print([name for name in sys.modules if name.startswith('admin.diagnosis.findings')], file=sys.stderr)"
+    )
+    assert asyncio.run(_run_python(code)).strip() == "[]"
+
+
 async def _run_python(code: str) -> str:
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", code, stdout=pipe, stderr=pipe)
