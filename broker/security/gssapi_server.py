@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from broker.security.mechanisms import CredentialsRejectedError, Identity
 from credentials.errors import CredentialsError
 from credentials.kerberos import NO_LAYER, keytab_of, library
+from protocol.patterns.java_translation import compile_java_pattern
+from protocol.patterns.syntax import PatternError
 
 if TYPE_CHECKING:
     from credentials.sasl_properties import SaslProperties
@@ -89,14 +91,14 @@ def _parse_rule(text: str) -> _Rule | None:
         return _Rule(
             int(found["parts"]),
             found["text"],
-            None if found["match"] is None else re.compile(found["match"]),
-            None if found["from"] is None else re.compile(found["from"]),
+            None if found["match"] is None else compile_java_pattern(found["match"]),
+            None if found["from"] is None else compile_java_pattern(found["from"]),
             re.sub(r"\$(\d)", r"\\g<\1>", (found["to"] or "").replace("\\", r"\\")),
             0 if found["all"] else 1,
             {"L": str.lower, "U": str.upper}.get(found["case"], str),
         )
-    except re.error as error:
-        raise CredentialsError(f"{RULES}: {text} has an invalid pattern: {error}") from None
+    except PatternError as error:
+        raise CredentialsError(f"{RULES}: {text} has an invalid or unsupported {error}") from None
 
 
 def _apply_rule(rule: _Rule, parts: Sequence[str]) -> str | None:

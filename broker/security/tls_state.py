@@ -17,6 +17,8 @@ from credentials.distinguished_name import name_of
 from credentials.errors import CredentialsError
 from credentials.stores import KEYSTORE, TRUSTSTORE, Now, Properties, ReadFile, Stores, read_stores
 from credentials.trial import check_handshake
+from protocol.patterns.java_translation import compile_java_pattern
+from protocol.patterns.syntax import PatternError
 
 DEFAULT: Final = "DEFAULT"
 
@@ -45,8 +47,8 @@ class PrincipalMapper:
 
         RULE:^CN=(.*?),.*$/$1/L,DEFAULT
 
-    The first rule whose pattern matches the whole name applies. Patterns and replacements use Java's syntax, which
-    is translated to Python's. Counterpart: SslPrincipalMapper (KIP-371).
+    The first rule whose pattern matches the whole name applies, and the user name is built from the groups of that
+    match. Patterns and replacements use Java's syntax. Counterpart: SslPrincipalMapper (KIP-371).
     """
 
     def __init__(self, rules: str = DEFAULT) -> None:
@@ -60,13 +62,8 @@ class PrincipalMapper:
         for rule in self._rules:
             if rule.pattern is None:
                 return distinguished_name
-            if rule.pattern.fullmatch(distinguished_name):
-                groups = rule.pattern.groups
-                name = rule.pattern.sub(
-                    lambda match: _expand_replacement(rule.replacement, match, groups),  # noqa: B023
-                    distinguished_name,
-                )
-                return rule.change_case(name)
+            if match := rule.pattern.fullmatch(distinguished_name):
+                return rule.change_case(_expand_replacement(rule.replacement, match))
         raise MappingError(f"no rule of ssl.principal.mapping.rules matches {distinguished_name}")
 
 
@@ -80,20 +77,21 @@ def _parse_rules(text: str) -> _Rule | None:
         return None
     changes: dict[str, Callable[[str], str]] = {"L": str.lower, "U": str.upper, "": str}
     try:
-        return _Rule(re.compile(_translate_pattern(match.group(2))), match.group(4), changes[match.group(6)])
-    except re.error as error:
-        raise MappingError(f"ssl.principal.mapping.rules: {match.group(2)} is not a valid pattern: {error}") from None
+        pattern = compile_java_pattern(match.group(2))
+    except PatternError as error:
+        raise MappingError(f"ssl.principal.mapping.rules has an invalid or unsupported {error}") from None
+    replacement = match.group(4)
+    for _, name, _ in _REFERENCE.findall(replacement):
+        if name and name not in pattern.groupindex:
+            raise MappingError(f"ssl.principal.mapping.rules: the pattern of {text} has no group named {name}")
+    return _Rule(pattern, replacement, changes[match.group(6)])
 
 
-def _translate_pattern(pattern: str) -> str:
-    """Translates a regular expression from Java's syntax to Python's. The two write named groups differently."""
-    return re.sub(r"\(\?<(?=[A-Za-z])", "(?P<", pattern)
-
-
-def _expand_replacement(replacement: str, match: re.Match[str], groups: int) -> str:
+def _expand_replacement(replacement: str, match: re.Match[str]) -> str:
     """Expands $1 and ${name} in the replacement part of a principal mapping rule. A reference to a group number that
     does not exist is left unchanged.
     """
+    groups = match.re.groups
     filled: list[str] = []
     position = 0
     while position < len(replacement):

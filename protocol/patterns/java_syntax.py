@@ -33,7 +33,11 @@ from protocol.patterns.syntax import (
 )
 
 _LINE_ENDS: Final[Ranges] = ((0x0A, 0x0A), (0x0D, 0x0D), (0x85, 0x85), (0x2028, 0x2029))
-_CLASSES: Final = {"d": DIGIT, "w": WORD, "s": SPACE, "h": ((0x20, 0x20), (0x09, 0x09), (0xA0, 0xA0))}
+_BLANKS: Final[Ranges] = (
+    *((ord(char), ord(char)) for char in " \t\xa0\u1680\u180e\u202f\u205f\u3000"),
+    (0x2000, 0x200A),
+)
+_CLASSES: Final = {"d": DIGIT, "w": WORD, "s": SPACE, "h": _BLANKS}
 _NAMED: Final = {
     name: ASCII_CLASSES[name.lower()]
     for name in (
@@ -42,7 +46,7 @@ _NAMED: Final = {
     )
 }
 _CONTROLS: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f", "a": "\a", "e": "\x1b"}
-_ANY: Final = Chars(_LINE_ENDS, is_negated=True)
+ANY: Final = Chars(_LINE_ENDS, is_negated=True)
 
 
 class JavaParser(Reader):
@@ -122,7 +126,7 @@ class JavaParser(Reader):
         if char == "[":
             return self._class()
         if char == ".":
-            return _ANY
+            return ANY
         if char == "^":
             return Anchor.START
         if char == "$":
@@ -185,30 +189,26 @@ class JavaParser(Reader):
 
     def _class(self) -> Chars:
         is_negated = self._take_if("^")
-        ranges: list[tuple[int, int]] = []
-        is_first = True
-        while is_first or self._peek() != "]":
-            ranges += self._class_item(is_first=is_first)
-            is_first = False
+        ranges = list(self._class_item())  # Here, a `]` is an ordinary character.
+        while self._peek() != "]":
+            ranges += self._class_item()
         self._take()
         return Chars(tuple(ranges), is_negated)
 
-    def _class_item(self, *, is_first: bool) -> Ranges:
+    def _class_item(self) -> Ranges:
         if self._take_if("&&"):
             raise self._error("intersections of classes are not supported")
         char = self._take()
         if char == "[":
             return ranges_of(self._class())
-        if char == "]" and is_first:
-            raise self._error("a class is empty")
         first = self._parse_escape(self._take()) if char == "\\" else one(char)
         following = self._text[self._position : self._position + 2]
-        if following[:1] != "-" or following in ("-", "-]", "-["):
+        if not _is_one(first) or following[:1] != "-" or following in ("-", "-]", "-["):
             return ranges_of(first)
         self._take()
         char = self._take()
         last = self._parse_escape(self._take()) if char == "\\" else one(char)
-        if not _is_one(first) or not _is_one(last) or first.ranges[0][0] > last.ranges[0][0]:
+        if not _is_one(last) or first.ranges[0][0] > last.ranges[0][0]:
             raise self._error("a character range must be in ascending order")
         return ((first.ranges[0][0], last.ranges[0][0]),)
 

@@ -20,6 +20,8 @@ from credentials.errors import CredentialsError
         (["RULE:[2:$1.$2]"], "kafka/host@OTHER", "kafka.host"),
         (["RULE:[1:$1]s/a/b/"], "aa@OTHER", "ba"),
         (["RULE:[1:$1]s/a/b/g"], "aa@OTHER", "bb"),
+        ([r"RULE:[1:$1](\p{Lower}+\d)s/\p{Digit}//"], "app1@OTHER", "app"),
+        ([r"RULE:[1:$1](\w+)s/.+/admin/", "DEFAULT"], "jörg@HERE", "jörg"),
     ],
 )
 def test_rules_map_principals_to_names(rules: list[str], principal: str, name: str) -> None:
@@ -42,6 +44,6 @@ def test_principals_without_a_name(rules: list[str], principal: str) -> None:
 
 
 def test_texts_that_are_no_rules() -> None:
-    for rule in ("", "default", "RULE:[3:$1]", "RULE:[1:$1](()", "DEFAULT "):
+    for rule in ("", "default", "RULE:[3:$1]", "RULE:[1:$1](()", "DEFAULT ", "RULE:[1:$1]([a-z&&[^x]])"):
         with pytest.raises(CredentialsError):
             KerberosNames([rule], "HERE")

@@ -45,6 +45,8 @@ def test_the_first_rule_that_fits_counts(name: str, user: str) -> None:
         "RULE:^CN=(.*?),OU=ServiceUsers.*$/U",
         "RULE:^CN=(.*?),OU=ServiceUsers.*$/LU",
         "RULE:(/x/",
+        "RULE:^CN=([a-z&&[^x]]+)$/$1/",
+        "RULE:^CN=(.*)$/${who}/",
     ],
 )
 def test_an_invalid_rule_is_refused(rules: str) -> None:
@@ -59,6 +61,8 @@ def test_an_invalid_rule_is_refused(rules: str) -> None:
         (",,RULE:^CN=(\\w+)$/$1$2-$10/,,,DEFAULT,,", "CN=me", "me$2-me0"),
         ("RULE:^CN=(?<who>\\w+)$/<${who}>/", "CN=me", "<me>"),
         (r"RULE:^CN=(\w+)$/\$1\/$0/", "CN=me", "$1/CN=me"),
+        (r"RULE:^CN=(\p{Alnum}+),.*$/$1/L", "CN=Alice,OU=shop", "alice"),
+        (r"RULE:^CN=(\w+)$/$1/,DEFAULT", "CN=jörg", "CN=jörg"),
     ],
 )
 def test_patterns_and_replacements_are_those_of_java(rules: str, name: str, user: str) -> None:
@@ -68,3 +72,16 @@ def test_patterns_and_replacements_are_those_of_java(rules: str, name: str, user
 def test_a_name_that_no_rule_fits_has_no_user() -> None:
     with pytest.raises(MappingError, match="matches OU=x"):
         PrincipalMapper("RULE:^CN=(.*)$/$1/").name_of("OU=x")
+
+
+@pytest.mark.parametrize(
+    ("rules", "name", "user"),
+    [
+        ("RULE:CN=(.*?),OU=(.*?)/$1/", "CN=bob,OU=by", "bob"),
+        ("RULE:.*/guest/", "CN=bob", "guest"),
+        ("RULE:CN=(a|ab)/$1x/", "CN=ab", "abx"),
+        ("RULE:CN=([a-z]*).*/$1/,DEFAULT", "CN=_service", ""),
+    ],
+)
+def test_the_name_is_built_from_the_match_of_the_whole_subject(rules: str, name: str, user: str) -> None:
+    assert PrincipalMapper(rules).name_of(name) == user

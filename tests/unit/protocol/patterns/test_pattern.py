@@ -37,10 +37,6 @@ SAME = [
 
 @pytest.mark.parametrize("pattern", SAME)
 def test_matches_equal_those_of_another_engine(pattern: str) -> None:
-    if pattern == "[]a]":
-        with pytest.raises(PatternError, match="empty"):
-            compile_pattern(pattern)
-        return
     ours, theirs = compile_pattern(pattern), re.compile(pattern, re.ASCII)
     chance = random.Random(pattern)
     texts = ["", *("".join(chance.choices("abcde_1-. \\*", k=chance.randrange(1, 7))) for _ in range(3_000))]
@@ -96,7 +92,8 @@ def test_java_specific_syntax(pattern: str, good: list[str], bad: list[str]) -> 
         "\\",
         "[b-a]",
         "[a&&b]",
-        r"[\w-z]",
+        r"[a-\w]",
+        "[]",
         "(" * 500,
         "(?<name",
         "((((a{100}){100}){100}){100}){100}",
