@@ -32,6 +32,7 @@ from config.apply_messages import HISTORY_KEY
 from config.migration import SOURCE_KEY
 from config.protection import PROTECTED
 from config.restore_keys import RESTORE_KEYS
+from protocol.codec_runtime import STRING_BYTES_MAX
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.gateway_status import NORMALIZED_KEYS_KEY
 from protocol.extensions.migration_call import CONDITION_KEY
@@ -42,9 +43,6 @@ from protocol.messages.incremental_alter_configs import (
 )
 from protocol.metadata.configs import ConfigRecord
 from protocol.topic_names import topic_name_problem
-
-# The longest string that a record can hold.
-MAX_VALUE_LENGTH = 0x7FFF
 
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 
@@ -247,8 +245,8 @@ def _validate(
 
 def _check_value(view: ControllerView, resource: ConfigResource, key: str, value: str | None) -> None:
     features = view.image.features
-    if value is not None and len(value) > MAX_VALUE_LENGTH:
-        raise ApiError(ErrorCode.INVALID_CONFIG, f"The value of {key} is longer than {MAX_VALUE_LENGTH} characters.")
+    if value is not None and len(value.encode()) > STRING_BYTES_MAX:
+        raise ApiError(ErrorCode.INVALID_CONFIG, f"The value of {key} is longer than {STRING_BYTES_MAX} bytes.")
     if resource.type != ConfigResourceType.BROKER:
         return
     if key in RESTORE_KEYS and value != view.image.configs.of(resource).get(key):

@@ -85,6 +85,14 @@ def test_a_list_is_changed_as_it_is_parsed(stored, operation, value, written):
     assert result == ([topic_config("cleanup.policy", written)], [0])
 
 
+@pytest.mark.parametrize(("size", "code"), [(32_767, ErrorCode.NONE), (32_768, ErrorCode.INVALID_CONFIG)])
+def test_the_limit_of_an_appended_list_is_in_bytes(size, code):
+    key, stored = "sasl.kerberos.principal.to.local.rules", f"RULE:[1:$1]({'課' * 10_000})"
+    padding = "x" * (size - len(f"{stored},RULE:[1:$1]()".encode()))
+    view = view_of(*BASE, config_record(BROKER, "1", key, stored))
+    assert alter(view, alteration(BROKER, "1", (key, APPEND, f"RULE:[1:$1]({padding})")))[1] == [code]
+
+
 def test_unchanged_values_are_not_written_except_for_brokers() -> None:
     view = view_of(*BASE, config_record(BROKER, "1", "log.retention.ms", "9"))
     assert alter(view, alteration(TOPIC, "t", ("retention.ms", SET, "10"), ("flush.ms", DELETE, None))) == ([], [0])
