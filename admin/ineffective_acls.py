@@ -1,7 +1,8 @@
 """Detects ACLs that can never match a request, although a cluster accepts them without an error.
 
-Brokers compare principals and hosts literally. So an ACL never matches if it has a host name instead of an IP address,
-or if its principal lists two users. The `barnabas` commands reject these mistakes and suggest the correct form.
+Brokers compare principals literally, and resolve no host names. So an ACL never matches if it has a host name instead
+of an IP address, or if its principal lists two users. The `barnabas` commands reject these mistakes and suggest the
+correct form.
 """
 
 from __future__ import annotations
@@ -39,9 +40,18 @@ class AclChecker:
         self._client = client
 
     def check(self, wanted: Mapping[Pattern, Iterable[Entry]]) -> None:
-        """Checks that each of the ACLs can match some request, and raises ClientError if one cannot."""
+        """Checks that each of the new ACLs can match some request, and raises ClientError if one cannot.
+
+        An address must be in the form that every broker matches, because the cluster may have older nodes, or Kafka's.
+        """
         for problem in self.find_problems(wanted):
             raise ClientError(f"Such an ACL would have no effect: {problem}")
+        for host in sorted({entry.host for entries in wanted.values() for entry in entries}):
+            if java_address(host) != host:
+                raise ClientError(
+                    f"Give the host {host} as {java_address(host)}: Apache Kafka 4.4 and Barnabas 0.10 ignore ACLs "
+                    "with other spellings of an address"
+                )
 
     def find_problems(self, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
         """Returns a message for each resource name, principal or host that can never match.
@@ -90,11 +100,10 @@ def _problem_with_host(host: str) -> str | None:
     if host == WILDCARD:
         return None
     try:
-        ip_address(host)
+        ip_address(java_address(host))
     except ValueError:
         return f"{host or 'an empty text'} is not an IP address: give one such as 10.0.0.7, or * for all"
-    compared = java_address(host)
-    return None if compared == host else f"{host} is compared as {compared}: give it in that form"
+    return None
 
 
 def is_user_list(name: str) -> bool:

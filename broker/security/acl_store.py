@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, Set
 from typing import Final, NamedTuple
 
 from broker.metadata.image import Acl
-from broker.security.networks import Networks
+from broker.security.acl_hosts import AclHosts
 from protocol.acls import EVERYONE, WILDCARD, Operation, PatternType, Permission
 
 _ALLOWED_BY: Final = {
@@ -141,7 +141,7 @@ class AclStore:
     def __init__(self) -> None:
         self._kinds: dict[int, _ResourceAcls] = {}
         self._count = 0
-        self._networks = Networks()
+        self._hosts = AclHosts()
         self._own: set[int] | None = None
         """The `id()` of each inner dictionary that this copy-on-write store has already copied, and so may change in
         place.
@@ -157,7 +157,7 @@ class AclStore:
         copied = type(self)()
         copied._kinds = {resource_type: kind.copy() for resource_type, kind in self._kinds.items()}
         copied._count = self._count
-        copied._networks = self._networks.copy()
+        copied._hosts = self._hosts.copy()
         copied._own = set()
         return copied
 
@@ -198,7 +198,7 @@ class AclStore:
         rules[identity] = (*rules.get(identity, ()), acl)
         self._to_change(kind.by_principal, acl.principal)[acl] = None
         self._count += 1
-        self._networks.count(acl.host, 1)
+        self._hosts.add(acl.host)
 
     def remove(self, acl: Acl) -> None:
         """Removes an ACL. If an equal ACL was added under a different id, that one stays in the store."""
@@ -209,7 +209,7 @@ class AclStore:
         left = list(rules[identity])
         left.remove(acl)
         self._count -= 1
-        self._networks.count(acl.host, -1)
+        self._hosts.remove(acl.host)
         if acl not in left:
             of_principal = self._to_change(kind.by_principal, acl.principal)
             del of_principal[acl]
@@ -225,12 +225,6 @@ class AclStore:
         if names is kind.prefixed:
             kind.count_length(acl.resource_name, -1)
 
-    def _hosts(self, address: str) -> tuple[str, ...]:
-        """Returns all values of an ACL's host field that match a client's IP address: the address itself, `*`, and the
-        CIDR ranges that contain the address.
-        """
-        return address, WILDCARD, *self._networks.with_address(address)
-
     def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> AclDecision:
         """Decides whether the ACLs allow the operation. The result has the deciding ACL, if any. It also says whether
         the resource has ACLs at all.
@@ -238,7 +232,7 @@ class AclStore:
         kind = self._kinds.get(resource_type)
         if kind is None:
             return _NOTHING
-        identities = [(user, where) for where in self._hosts(host) for user in (principal, EVERYONE)]
+        identities = [(user, where) for where in self._hosts.matching(host) for user in (principal, EVERYONE)]
         allowing = _ALLOWED_BY.get(operation) or (operation, Operation.ALL)
         allowed: Acl | None = None
         has_acls = False
@@ -278,7 +272,7 @@ class AclStore:
         identities = dict.fromkeys((principal, EVERYONE))
         if sum(len(kind.by_principal.get(each, ())) for each in identities) > len(names) * ACLS_A_NAME:
             return None
-        hosts = self._hosts(host)
+        hosts = self._hosts.matching(host)
         acls = [acl for each in identities for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
         allowing = _ALLOWED_BY.get(operation) or (operation, Operation.ALL)
         allowed = patterns_of(acls, allowing, Permission.ALLOW)
@@ -296,7 +290,7 @@ class AclStore:
 
         That requires a wildcard ACL that allows the operation, and no ACL that denies it for any resource name.
         """
-        kind, hosts = self._kinds.get(resource_type, _ResourceAcls()), self._hosts(host)
+        kind, hosts = self._kinds.get(resource_type, _ResourceAcls()), self._hosts.matching(host)
         acls = [acl for each in (principal, EVERYONE) for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
         allowed = patterns_of(acls, _ALLOWED_BY.get(operation) or (operation, Operation.ALL), Permission.ALLOW)
         return allowed.matches_all and not patterns_of(acls, (operation, Operation.ALL), Permission.DENY)
@@ -309,7 +303,7 @@ class AclStore:
         kind = self._kinds.get(resource_type)
         if kind is None:
             return False
-        hosts, operations = self._hosts(host), (operation, Operation.ALL)
+        hosts, operations = self._hosts.matching(host), (operation, Operation.ALL)
         allowed: list[Acl] = []
         denied_names: set[str] = set()
         denied_prefixes: set[str] = set()

@@ -46,14 +46,19 @@ def test_ip_addresses_are_accepted(monkeypatch: pytest.MonkeyPatch, host: str) -
         ("10.0.0.7,10.0.0.8", "one such as 10.0.0.7"),
         ("10.0.0.*", "one such as 10.0.0.7"),
         ("", "an empty text is not an IP address"),
-        ("::1", "compared as 0:0:0:0:0:0:0:1"),
-        ("::ffff:10.0.0.7", "compared as 10.0.0.7"),
+        ("::1", "as 0:0:0:0:0:0:0:1"),
+        ("::ffff:10.0.0.7", "as 10.0.0.7"),
         ("10.0.0.0/8", "an ACL for each address"),
     ],
 )
 def test_other_hosts_are_refused_with_the_valid_form(monkeypatch: pytest.MonkeyPatch, host: str, form: str) -> None:
     with pytest.raises(ClientError, match=form.replace("*", r"\*")):
         check(monkeypatch, host=host)
+
+
+def test_a_stored_address_has_an_effect_in_any_spelling() -> None:
+    entries = [Entry("User:eve", host, Operation.READ, Permission.DENY) for host in ("::1", "010.0.0.7")]
+    assert AclChecker(cast(Client, None)).find_problems({ORDERS: entries}) == []
 
 
 def test_networks_are_accepted_if_the_cluster_supports_them(monkeypatch: pytest.MonkeyPatch) -> None:

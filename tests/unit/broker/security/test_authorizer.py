@@ -77,10 +77,36 @@ def test_a_removed_acl_stops_applying_at_once() -> None:
     assert not authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
 
 
-def test_hosts_are_written_as_java_writes_them() -> None:
-    authorizer = loaded(record(host="0:0:0:0:0:0:0:1"))
-    assert authorizer.authorize(origin(host="::1"), Operation.READ, TOPIC, "orders")
-    assert not authorizer.authorize(origin(host="::2"), Operation.READ, TOPIC, "orders")
+@pytest.mark.parametrize(
+    ("written", "client"),
+    [
+        ("0:0:0:0:0:0:0:1", "::1"),
+        ("::1", "::1"),
+        ("2001:DB8::00a", "2001:db8::a"),
+        ("fe80::1%eth0", "fe80::1%2"),
+        ("::ffff:10.0.0.1", "10.0.0.1"),
+        ("010.0.0.1", "::ffff:10.0.0.1"),
+    ],
+)
+def test_an_address_matches_in_every_spelling(written: str, client: str) -> None:
+    def may_write(authorizer: Authorizer, host: str) -> set[bool]:
+        sender = origin(host=host)
+        return {
+            authorizer.authorize(sender, Operation.WRITE, TOPIC, "orders"),
+            authorizer.allows_all(sender, Operation.WRITE, TOPIC),
+        }
+
+    everything = {"resource_name": "*", "operation": Operation.WRITE}
+    allowing = loaded(record(host=written, **everything))
+    assert (may_write(allowing, client), may_write(allowing, "::2")) == ({True}, {False})
+
+    denying = Authorizer([], None)
+    denials = [record(number, host=written, permission_type=Permission.DENY, **everything) for number in (2, 3)]
+    image = publish(denying, EMPTY_IMAGE, record(**everything), *denials)
+    for denial in denials:
+        assert (may_write(denying, client), may_write(denying, "::2")) == ({False}, {True})
+        image = publish(denying, image, RemoveAccessControlEntryRecord(id=denial.id))
+    assert may_write(denying, client) == {True}
 
 
 def test_the_log_uses_kafkas_wording(caplog: pytest.LogCaptureFixture) -> None:
