@@ -27,10 +27,10 @@ class Entry(NamedTuple):
 def read_offsets(file: str) -> list[Entry]:
     """Reads the group offsets in a JSON or CSV file. Raises ClientError if the file is unreadable or malformed."""
     from config.definition import ConfigError
-    from config.text_file import decode_text
+    from config.text_file import decode_unicode
 
     try:
-        text, _ = decode_text(Path(file).read_bytes(), "file of offsets")
+        text = decode_unicode(Path(file).read_bytes(), "file of offsets")
     except OSError as error:
         raise ClientError(f"{file} cannot be read: {error.strerror}") from error
     except ConfigError as error:

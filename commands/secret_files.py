@@ -9,7 +9,7 @@ from typing import Final
 
 from client.errors import ClientError
 from config.definition import ConfigError
-from config.text_file import decode_text
+from config.text_file import decode_text, decode_unicode
 
 _QUOTES: Final = "\"'\u201c\u201d\u201e\u2018\u2019"
 """Plain and typographic quotation marks.
@@ -22,10 +22,11 @@ _INVISIBLE: Final = re.compile("[\u200b-\u200f\u2060\ufeff\x1a]")
 """Matches invisible characters that get into a file when someone pastes from a web page or concatenates files."""
 
 
-def read_secret_text(file: str | Path) -> str:
+def read_secret_text(file: str | Path, *, allows_latin_1: bool) -> str:
     """Returns the text of a file that holds secrets. Raises ClientError if it is unreadable or not plain text."""
     try:
-        text, _ = decode_text(Path(file).read_bytes(), "text file")
+        data = Path(file).read_bytes()
+        text = decode_text(data, "text file")[0] if allows_latin_1 else decode_unicode(data, "text file")
     except OSError as error:
         raise ClientError(f"{file} cannot be read: {error.strerror}") from None
     except ConfigError as error:
@@ -37,7 +38,8 @@ def read_secret_text(file: str | Path) -> str:
 
 def read_entries(file: str | Path) -> Iterator[tuple[int, str]]:
     """Yields the lines that are neither empty nor comments, with their numbers. Raises ClientError."""
-    for number, line in enumerate(_INVISIBLE.sub("", read_secret_text(file)).splitlines(), 1):
+    text = read_secret_text(file, allows_latin_1=True)
+    for number, line in enumerate(_INVISIBLE.sub("", text).splitlines(), 1):
         if line.strip()[:1] not in ("", "#", ";"):
             yield number, line.strip()
 
@@ -98,4 +100,4 @@ def parse_password(text: str, source: str) -> str:
 
 def read_password(file: str | Path) -> str:
     """Returns the password in the first line of a file. Raises ClientError if the file cannot be read as text."""
-    return parse_password(read_secret_text(file), str(file))
+    return parse_password(read_secret_text(file, allows_latin_1=False), str(file))

@@ -8,15 +8,9 @@ from typing import Final, Protocol
 
 from client.errors import ClientError
 from commands.records.scanner import RECORD_BYTES_MAX, Source, take_buffered
+from commands.result_rule import ResultRule
+from common.file_signatures import SIGNATURE_BYTES_MAX, BinaryFormat, find_binary_format
 from common.text_encoding import MARKED, detect_encoding
-
-_NOT_TEXT: Final = {
-    b"\x1f\x8b": "compressed: pipe it through `gunzip`",
-    b"PK\x03\x04": "a workbook or a ZIP archive: save the sheet as CSV",
-    b"\xd0\xcf\x11\xe0": "an Excel workbook: save the sheet as CSV",
-    b"PAR1\x15": "a Parquet file: export it as CSV or JSON",
-    b"Obj\x01": "an Avro data file: `avro-tools tojson` converts it",
-}
 
 
 class Stream(Source, Protocol):
@@ -29,24 +23,33 @@ class Stream(Source, Protocol):
         """Like `peek`, but waits for `size` bytes or the end of a line."""
 
 
-def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
+def as_utf8(stream: Stream, charset: str | None, *, is_text: bool, rule: ResultRule | None = None) -> Source:
     """Returns a source that yields the stream's content in UTF-8. A byte order mark overrides `charset`.
 
-    If `is_text` is set, the function also detects UTF-16 without a byte order mark, and raises ClientError for a known
-    binary file format.
+    If `is_text` is set, the function also detects UTF-16 without a byte order mark.
+
+    Raises ClientError for a known binary file format. Plain lines may be binary, so for them `rule` can accept it.
     """
-    start = stream.peek_line(8)
+    start = stream.peek_line(SIGNATURE_BYTES_MAX)
+    if binary := find_binary_format(start):
+        _reject_binary(binary, None if is_text else rule)
     encoding: str = detect_encoding(start)
     # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
     is_marked = encoding in MARKED and (is_text or start[0] != 0)
     if not is_marked and (charset or not is_text):
         encoding = charset or "utf-8"
-    elif cause := next((cause for magic, cause in _NOT_TEXT.items() if start.startswith(magic)), None):
-        raise ClientError(f"The input is {cause}")
     elif encoding == "utf-8-sig":
         stream.exactly(len(codecs.BOM_UTF8))
         return stream
     return stream if encoding == "utf-8" else _Transcoder(stream, encoding)
+
+
+def _reject_binary(binary: BinaryFormat, rule: ResultRule | None) -> None:
+    problem = f"The input is {binary.name}, and not lines of text"
+    remedy = binary.remedy or "To write a whole file as one record, use `-f %v`"
+    if rule is None:
+        raise ClientError(f"{problem}. {remedy}")
+    rule.reject(f"{problem}, so each record is an arbitrary piece of it", remedy=remedy)
 
 
 def lines_of(source: Source) -> Iterator[bytes]:

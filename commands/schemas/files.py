@@ -15,7 +15,7 @@ from client.errors import ClientError
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition
 from config.definition import ConfigError
-from config.text_file import decode_text
+from config.text_file import decode_unicode
 
 BYTES_MAX: Final = 8 << 20
 STANDARD_INPUT: Final = "-"
@@ -49,7 +49,7 @@ def _text_of(file: str) -> str:
             raise ConfigError("this is Avro's data, IDL or protocol, not a schema: `avro-tools` writes its .avsc")
         if len(data) > BYTES_MAX:
             raise ConfigError(f"it has more than {BYTES_MAX >> 20} MB, too large for a schema")
-        text, _ = decode_text(data, "schema")
+        text = decode_unicode(data, "schema")
     except OSError as error:
         raise ClientError(f"{file} cannot be read: {error.strerror}") from None
     except ConfigError as error:

@@ -12,7 +12,7 @@ from typing import Final
 
 from common.packages import install_command
 from config.definition import ConfigError
-from config.text_file import decode_text
+from config.text_file import decode_unicode
 from credentials.errors import CredentialsError
 from credentials.jaas import PLAIN, parse_file, text_of_file
 from credentials.zookeeper import tls_to_zookeeper
@@ -41,7 +41,7 @@ def login_of(settings: Mapping[str, str], jaas: Path | None, digest: Path | None
 
 def _read_digest(file: Path) -> str:
     try:
-        text, _ = decode_text(file.read_bytes(), "text file")
+        text = decode_unicode(file.read_bytes(), "text file")
     except ConfigError as error:
         raise CredentialsError(f"{file}: {error}") from None
     lines = [line for line in map(str.strip, text.splitlines()) if line and not line.startswith("#")]

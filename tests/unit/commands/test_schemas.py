@@ -20,7 +20,7 @@ from schemas.levels import Level
 TEXT = '{\n  "type": "enum", "name": "E", "doc": "Größe",\n  "symbols": ["A"]\n}'
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32", "latin-1"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"])
 @pytest.mark.parametrize("line_end", ["\r\n", "\r"])
 def test_a_file_reads_alike_in_every_form(tmp_path: Path, encoding: str, line_end: str) -> None:
     (tmp_path / "e").write_bytes(f"{TEXT}\n\n".replace("\n", line_end).encode(encoding))

@@ -20,6 +20,7 @@ from commands.sql.files import _File
 from common.text_encoding import decode_bytes
 from config.property_file import read_properties
 from credentials.bearer_source import BearerSource
+from credentials.errors import CredentialsError
 from credentials.jaas import OAUTHBEARER, parse_file, text_of_file
 from credentials.sasl_properties import SaslProperties
 from gateway.http.api import ApiError, decode_json
@@ -89,6 +90,9 @@ def test_every_reader_understands_every_encoding(tmp_path, monkeypatch, mark, en
         file.write_bytes((mark + text).encode(encoding))
         if encoding == "latin-1" and name in ("cluster file", "HTTP body"):
             with pytest.raises((ClientError, ApiError), match="UTF-8"):  # YAML and JSON are Unicode.
+                read(file)
+        elif encoding == "latin-1" and name in ("password", "digest", "offsets", "schema"):
+            with pytest.raises((ClientError, CredentialsError), match="not UTF-8 text; save it as UTF-8"):
                 read(file)
         elif encoding == "latin-1" and read is read_stream:
             assert read_stream(file, "latin-1") == expected

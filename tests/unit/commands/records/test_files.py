@@ -1,8 +1,10 @@
 """CSV and JSON files in the forms in which people, Windows and spreadsheets save them."""
 
+import bz2
 import gzip
 import io
 import json
+import lzma
 import re
 from typing import Any
 
@@ -34,7 +36,8 @@ class Input(MemorySource):
     def peek(self, size):
         return self._text[self._at : self._at + min(size, 5)]
 
-    peek_line = peek
+    def peek_line(self, size):
+        return self.buffered()[:size]
 
 
 class Encoder:
@@ -337,3 +340,27 @@ def test_no_row_is_dropped_and_no_line_end_changed_without_a_warning(capsys):
 def test_csv_output_names_what_would_not_be_read_back(pairs, change, capsys):
     CsvPrinter((), ",", is_safe=False)(batch(*pairs, *pairs))
     assert capsys.readouterr().err.count(change) == 1
+
+
+@pytest.mark.parametrize(
+    ("data", "message"),
+    [
+        (gzip.compress(b"a", mtime=0), "compressed with gzip.*gunzip"),
+        (bz2.compress(b"a"), "compressed with bzip2.*bunzip2"),
+        (lzma.compress(b"a"), "compressed with xz.*unxz"),
+        (b"PK\x03\x04\n", "a ZIP archive.*save the sheet as CSV"),
+        (b"PAR1\x15\x00\n", "a Parquet file.*barnabas sql"),
+        (b"%PDF-1.7\n", "a PDF document.*-f %v"),
+    ],
+    ids=["gzip", "bzip2", "xz", "zip", "Parquet", "PDF"],
+)
+def test_a_binary_file_is_not_cut_into_lines(data, message):
+    for words in "", "-K :", "--charset latin-1", "-f csv", "-f csv --charset latin-1", "-f json":
+        with pytest.raises(ClientError, match=f"(?s){message}"):
+            read(data, *words.split())
+    assert [each.value for each in read(data, "-f", "%v")] == [data]
+
+
+@pytest.mark.parametrize("line", [b"BZh9 is a code", b"PAR1", b"PK", b"%PDF is a format", b"Obj", b"\xff\x00\x01"])
+def test_a_line_that_only_resembles_a_signature_is_a_record(line):
+    assert [each.value for each in read(line + b"\n")] == [line]
