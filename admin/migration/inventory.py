@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from admin.migration.activity import Bounds
 from admin.migration.cluster import SourceError, TopicChangedError
@@ -12,6 +13,7 @@ from admin.migration.fetcher import Fetcher
 from admin.migration.plan import TopicFacts, TopicPlan, matches, plan_topic, select_topics
 from admin.migration.settings import TopicConfig
 from admin.migration.stored_state import StoredState
+from client.client import Client
 from client.errors import ClientError
 from client.name_matching import is_pattern
 from client.topics import Topic, everything, find_hidden_topics
@@ -20,6 +22,9 @@ from config.migration import SOURCE_KEY
 from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS
+
+_FROM_FIRST_WILDCARD: Final = re.compile(r"[*?\[].*")
+_UNUSED_NAME: Final = "barnabas-access-check"
 
 
 class Choices(NamedTuple):
@@ -40,6 +45,8 @@ class Inventory(NamedTuple):
     skipped: list[str]
     bounds: dict[TopicPartition, Bounds]
     """The source's offsets in the topics that may be read."""
+    doubtful_patterns: list[str]
+    """The patterns that may also match topics which the source hides from the login."""
 
 
 def take_inventory(source: Fetcher, destination: Destination, stored: StoredState, choices: Choices) -> Inventory:
@@ -49,6 +56,7 @@ def take_inventory(source: Fetcher, destination: Destination, stored: StoredStat
         named = [each for each in choices.patterns if each not in theirs and not is_pattern(each)]
         if hidden := find_hidden_topics(source.client, named):
             raise ClientError(f"the login may not describe the topic {', '.join(hidden)}")
+        doubtful_patterns = _find_doubtful_patterns(source.client, choices.patterns)
     # A cluster that was restored from this one's backup has the same id, so the addresses must match too.
     own = destination.client.retry(destination.client.view)
     addresses = [{node.address for node in each.nodes.values()} for each in (view, own)]
@@ -95,7 +103,17 @@ def take_inventory(source: Fetcher, destination: Destination, stored: StoredStat
         )
         for name in names
     ]
-    return Inventory(cluster_id, plans, skipped, bounds)
+    return Inventory(cluster_id, plans, skipped, bounds, doubtful_patterns)
+
+
+def _find_doubtful_patterns(client: Client, patterns: Sequence[str]) -> list[str]:
+    """Tests each pattern with a name that has its prefix, and that no ACL spells out.
+
+    Only an ACL for all topics, or for a prefix, allows that name. Such an ACL covers the whole pattern.
+    """
+    names = {each: _FROM_FIRST_WILDCARD.sub(_UNUSED_NAME, each) for each in patterns if is_pattern(each)}
+    hidden = find_hidden_topics(client, set(names.values()))
+    return [pattern for pattern, name in names.items() if name in hidden]
 
 
 def list_partitions(topics: Mapping[str, Topic], names: Collection[str]) -> list[TopicPartition]:

@@ -57,6 +57,11 @@ class Migration:
     def _run_once[T](self, step: Callable[[Migration], T]) -> T:
         inventory = take_inventory(self.source, self.destination, self.stored, self.choices)
         self.cluster_id, self.bounds, self.skipped = inventory.cluster_id, inventory.bounds, inventory.skipped
+        for pattern in inventory.doubtful_patterns:
+            self.reporter.warn(
+                f"the login may not see all topics that match {pattern}. The source hides those that it may not "
+                "describe, and they are left out"
+            )
         self.plans = {each.name: each for each in inventory.plans}
         self.problems = {each.name: each.problem for each in inventory.plans if each.problem}
         self.configs: dict[str, TopicConfig] = {}

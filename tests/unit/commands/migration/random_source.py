@@ -141,6 +141,7 @@ class RandomSource:
         self.group_settings = {}
         """None stands for settings that the login may not read."""
         self.denied_groups = set()
+        self.visible_prefix = ""
         self.metadata = "note"
         self.lists_idle_groups = True
         self.is_served = lambda batch: True
@@ -245,7 +246,9 @@ class RandomSource:
         def look_up(name, wanted):
             found = kind.ListOffsetsPartitionResponse(partition_index=wanted.partition_index)
             log = self.topics[name].logs[wanted.partition_index] if name in self.topics else None
-            if log is None or log.leader != broker:
+            if not name.startswith(self.visible_prefix):
+                found.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            elif log is None or log.leader != broker:
                 found.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
             elif wanted.timestamp >= 0:
                 found.offset = next((each.offset for each in log.committed() if each.timestamp >= wanted.timestamp), -1)

@@ -129,3 +129,21 @@ def test_the_dry_run_finds_a_topic_that_cannot_be_created_and_unread_records_tha
         assert not cluster.settings_of("orders")
 
     cluster.run(test)
+
+
+def test_a_pattern_gets_a_warning_unless_the_login_may_see_all_that_it_matches(cluster):
+    async def test():
+        add_orders(cluster)
+        cases = (
+            ("", "*", False),
+            ("ord", "*", True),
+            ("ord", "*s", True),
+            ("ord", "ord*", False),
+            ("ord", "orders", False),
+        )
+        for prefix, pattern, is_doubtful in cases:
+            cluster.source.visible_prefix = prefix
+            done = await cluster.succeed("--dry-run", patterns=[pattern])
+            assert (f"may not see all topics that match {pattern}." in done.stderr) == is_doubtful
+
+    cluster.run(test)
