@@ -1,6 +1,7 @@
 """`kafka-delete-records`: deletes the oldest records of partitions. Counterpart: DeleteRecordsCommand.
 
-As in Kafka, the error of a partition is printed in its line, and the exit code stays 0.
+As in Kafka, the error of a partition is printed in its line. But the exit code is then 1 and not 0, or a script would
+take the records for erased (KAFKA-21816).
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from commands.kafka.java_errors import exception
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ValueMode
 from commands.kafka.partition_files import PartitionEntry, read_partitions
 from common.escaping import escape
+from common.exits import FAILED, OK
 from protocol.errors import ErrorCode
 
 OPTIONS: Final = Options(
@@ -41,7 +43,7 @@ class _Deletion(PartitionEntry):
 def run(arguments: Sequence[str]) -> int:
     options = OPTIONS.parse(arguments)
     if options is None:
-        return 0
+        return OK
     servers, file = options.needed("bootstrap-server"), options.needed("offset-json-file")
     before = {name: each.offset for name, each in read_partitions(file, _Deletion).items()}
     print("Executing records delete operation", flush=True)
@@ -56,4 +58,4 @@ def run(arguments: Sequence[str]) -> int:
             cause = escape(str(refused[name])) if code == ErrorCode.REQUEST_TIMED_OUT else None
             outcome = f"error: {exception(code, cause)}"
         print(f"partition: {escape(str(name))}\t{outcome}")
-    return 0
+    return OK if before.keys() <= starts.keys() else FAILED

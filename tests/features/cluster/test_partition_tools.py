@@ -93,7 +93,10 @@ def test_records_are_deleted_only_by_a_valid_file(tools):
     for entry in ({}, {"offset": "3"}, {"offset": -2}, {"offset": 2.5}):
         done = tools.run(delete, topic="trimmed", **entry)
         assert (done.code, done.out) == (1, "") and "offset" in done.errors
-    assert "trimmed-0\tlow_watermark: 2" in tools.run(delete, topic="trimmed", offset=2).out
+    done = tools.run(delete, topic="trimmed", offset=6)
+    assert done.code == 1 and "trimmed-0\terror: org.apache.kafka.common.errors.OffsetOutOfRange" in done.out
+    done = tools.run(delete, topic="trimmed", offset=2)
+    assert done.code == 0 and "trimmed-0\tlow_watermark: 2" in done.out
     assert tools.run("kafka-get-offsets --topic trimmed --time earliest").out == "trimmed:0:2\n"
 
 
@@ -110,6 +113,6 @@ def test_an_unavailable_partition_does_not_stop_other_deletions(tmp_path):
         (config := tmp_path / "client.properties").write_text("default.api.timeout.ms=1000")
         with without_socket_timeouts():
             done = tools.run(f"kafka-delete-records --offset-json-file {file} --command-config {config}")
-    assert done.code == 0 and "online-0\tlow_watermark: 2" in done.out
+    assert done.code == 1 and "online-0\tlow_watermark: 2" in done.out
     error = "org.apache.kafka.common.errors.TimeoutException: offline-0 currently has no leader"
     assert f"offline-0\terror: {error}" in done.out

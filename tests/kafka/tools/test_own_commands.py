@@ -36,6 +36,12 @@ def printed(target: Target, tools: OutputOnly | OwnCommands, rows: Sequence[Row]
         tools.kill()
 
 
+def with_our_exit_code(row: Row, kafkas: Printed) -> Printed:
+    """Kafka's kafka-delete-records exits with 0 although a partition has failed."""
+    has_failed = row.tool.name == "kafka-delete-records" and "\terror: " in kafkas.text
+    return kafkas._replace(code=1) if has_failed else kafkas
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("tools", [None, OF_GROUPS, OF_PARTITIONS], ids=["topics", "groups", "partitions"])
 def test_our_commands_print_the_same_as_kafkas(tools: Sequence[str] | None, tmp_path: Path) -> None:
@@ -52,6 +58,6 @@ def test_our_commands_print_the_same_as_kafkas(tools: Sequence[str] | None, tmp_
     different = [
         f"{row.line}\n  Apache Kafka: {expected}\n  here:         {actual}"
         for row, expected, actual in zip(rows, theirs, ours, strict=True)
-        if not says_the_same(expected, actual)
+        if not says_the_same(with_our_exit_code(row, expected), actual)
     ]
     assert not different, "\n".join(different)
