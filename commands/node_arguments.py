@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -47,22 +46,3 @@ def parse_time(text: str) -> TypedTime:
     from common.quantities import parse_timestamp
 
     return TypedTime(text, parse_timestamp(text))
-
-
-def say_time_zone(option: str, time: TypedTime) -> None:
-    """If the user typed a time without a zone, prints a note that the time is interpreted as local time.
-
-    The user might expect UTC, because backup points are shown in UTC.
-    """
-    from datetime import datetime
-
-    from common.times import time_text
-
-    try:
-        typed = datetime.fromisoformat(time.text.strip())
-        local = typed.astimezone()
-    except ValueError, OverflowError:
-        return  # An age has no time zone.
-    if typed.tzinfo is None:
-        zone = f"{local.tzname()} (UTC{local:%z})"
-        sys.stderr.write(f"barnabas: {option} uses this machine's time zone, {zone}: {time_text(time.ms)}\n")

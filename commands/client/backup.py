@@ -16,8 +16,9 @@ from admin.backup_status import backup_status
 from client.errors import ClientError
 from commands.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.backup_access import add_key_option, find_secret
-from commands.node_arguments import TypedTime, add_point_options, add_settings_options, parse_time, say_time_zone
+from commands.node_arguments import TypedTime, add_point_options, add_settings_options, parse_time
 from commands.terminal.rows import Column, Row, show, show_details
+from commands.terminal.time_zone import say_time_zone
 from common.escaping import escape_lines
 from common.exits import FAILED, OK, unusable
 from common.quantities import count_text, duration_text, size_text
@@ -217,7 +218,7 @@ def _list(options: argparse.Namespace) -> int:
 
     if options.n < 1:
         usage_error(options, "-n must be at least 1")
-    say_time_zone("--until", options.until)
+    say_time_zone("--until", options.until.text)
     problems: list[str] = []
     with _opened(options) as (_, chain, latest):
         last = latest.number if options.until.ms is None else chain.number_at(latest, options.until.ms) or 0
@@ -254,7 +255,7 @@ def _verify(options: argparse.Namespace) -> int:
         tiered = None  # The environment need not be that of a node.
     else:
         tiered = TieredAccess(config, DiskFiles(), open_retrying_store)
-    say_time_zone("--at", options.at)
+    say_time_zone("--at", options.at.text)
     release_large_buffers_at_once()
     with _opened(options, None if tiered is None else tiered.config) as (store, chain, latest):
         for attempt in range(1, _VERIFY_ATTEMPTS + 1):

@@ -32,6 +32,7 @@ from commands.client.partitions import partitions_in
 from commands.offset_file import offsets_by_group, read_offsets
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import NOTHING, Column, OutputMode, Row, note, show, show_details, warn
+from commands.terminal.time_zone import saying_time_zone
 from common.exits import FAILED, OK
 from common.listing import some_of
 from common.quantities import pluralize
@@ -78,7 +79,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     seek = add_action(actions, "seek", _run_seek, "set the offsets of a group", aliases=["reset"], asks=True)
     seek.add_argument("name", metavar="GROUP", help="a group without members, or a new one")
     where = seek.add_mutually_exclusive_group(required=True)
-    where.add_argument("--to", type=parse_offset_spec, metavar="PLACE", help=HELP)
+    where.add_argument("--to", type=saying_time_zone("--to", parse_offset_spec), metavar="PLACE", help=HELP)
     where.add_argument("--by", type=int, metavar="N", help="shift the offsets by N records, which may be negative")
     where.add_argument(
         "--from-file", metavar="FILE", help="the offsets in a file, as `export` or Kafka's tools write it"
@@ -112,9 +113,17 @@ def add(parser: argparse.ArgumentParser) -> None:
     replay.add_argument("name", metavar="GROUP", help="a share group with a dead letter topic")
     times = "such as 2h (two hours ago), 2026-01-31T09:30 or @MILLISECONDS"
     replay.add_argument(
-        "--since", type=parse_time_spec, metavar="TIME", help=f"only letters from this time on, {times}"
+        "--since",
+        type=saying_time_zone("--since", parse_time_spec),
+        metavar="TIME",
+        help=f"only letters from this time on, {times}",
     )
-    replay.add_argument("--until", type=parse_time_spec, metavar="TIME", help="only letters before this time")
+    replay.add_argument(
+        "--until",
+        type=saying_time_zone("--until", parse_time_spec),
+        metavar="TIME",
+        help="only letters before this time",
+    )
     replay.add_argument("--dry-run", action="store_true", help="only show what would be sent")
 
 

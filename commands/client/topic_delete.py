@@ -18,6 +18,7 @@ from commands.client.attempts import Attempts
 from commands.client.deletions import review_deletions
 from commands.terminal.questions import describe_names
 from commands.terminal.rows import Column, note, show, warn
+from commands.terminal.time_zone import say_time_zone
 from common.quantities import parse_timestamp
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -66,6 +67,7 @@ def parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
         return None
     if text.isascii() and text.isdecimal():
         return int(text)
+    say_time_zone("--before", text)
     try:
         return _Timestamp(parse_timestamp(text))
     except argparse.ArgumentTypeError as error:

@@ -16,8 +16,8 @@ from commands.node_arguments import (
     add_point_options,
     add_settings_options,
     data_directory,
-    say_time_zone,
 )
+from commands.terminal.time_zone import say_time_zone
 from common.escaping import escape_surrogates
 from common.exits import FAILED, OK, unusable
 
@@ -165,7 +165,7 @@ def run(options: argparse.Namespace) -> int:
         topics=options.topics,
         skips_damage=options.skip_damage,
     )
-    say_time_zone("--at", options.at)
+    say_time_zone("--at", options.at.text)
     release_large_buffers_at_once()
     directories = [path for config in configs for path in (*config.log_dirs, config.metadata_log_dir)]
     try:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.node_arguments import START_ADVICE, say_time_zone
+from commands.node_arguments import START_ADVICE
 from commands.setup import backup_moves
 from commands.setup.backup_store import apply_backup_options, find_secret_problem, open_backup
 from commands.setup.cluster_key import ClusterKey, create_next_key
@@ -24,6 +24,7 @@ from commands.setup.rules.keys import choose_restored_key
 from commands.setup.services import run_as_service
 from commands.setup.users import find_key_serial
 from commands.terminal.rows import warn
+from commands.terminal.time_zone import say_time_zone
 from common.paths import exists
 from common.quantities import duration_text
 from common.times import time_text
@@ -125,7 +126,7 @@ def choose_point(
 
 
 def plan_restore(setup: NodeSetup, point: PointHeader, options: argparse.Namespace) -> None:
-    say_time_zone("--at", options.at)
+    say_time_zone("--at", options.at.text)
     words = ["--skip-damage"] if options.skip_damage else []
     if options.point is not None:
         words.append(f"--point={options.point}")

@@ -9,6 +9,7 @@ import argparse
 
 from commands.arguments import Actions, add_action, add_actions, add_names
 from commands.client.operations.balance_options import add_balance_actions, parse_ids
+from commands.terminal.time_zone import saying_time_zone
 from common.quantities import parse_duration, parse_size
 
 
@@ -104,9 +105,14 @@ def _add_differences(actions: Actions) -> None:
 def _add_audit(actions: Actions) -> None:
     audit = add_action(actions, "audit", _run, "show who has changed what (exit code 1 if a node does not tell)")
     audit.add_argument(
-        "--since", type=_parse_time, metavar="TIME", help="only changes from this time on: 2026-01-31T09:30, or 2h"
+        "--since",
+        type=saying_time_zone("--since", _parse_time),
+        metavar="TIME",
+        help="only changes from this time on: 2026-01-31T09:30, or 2h",
     )
-    audit.add_argument("--until", type=_parse_time, metavar="TIME", help="only changes before this time")
+    audit.add_argument(
+        "--until", type=saying_time_zone("--until", _parse_time), metavar="TIME", help="only changes before this time"
+    )
     audit.add_argument("--user", metavar="NAME", help="only changes by this user, or by this person under sudo")
     audit.add_argument("-t", "--topic", metavar="TOPIC", help="only changes of this topic, its ACLs and its schemas")
     audit.add_argument("--routine", action="store_true", help="include routine changes, such as Kafka Streams' purges")
