@@ -10,6 +10,8 @@ from typing import Final
 from client.errors import ClientError
 from commands.arguments import add_common
 from commands.records.formulas import add_escape_option
+from commands.records.open_transactions import add_transaction_wait
+from commands.result_rule import add_allow_partial
 from commands.schemas.locator import add_registry
 from common.packages import install_command
 
@@ -30,12 +32,11 @@ def add(parser: argparse.ArgumentParser) -> None:
         metavar="COLUMN=TYPE",
         help="give a column or a nested field a SQL type, as in data.total=DOUBLE (repeatable)",
     )
-    parser.add_argument(
-        "--allow-partial", action="store_true", help="only warn if a column that the query reads loses values"
-    )
+    add_allow_partial(parser, "only warn if the result is incomplete or wrong")
     parser.add_argument(
         "--memory", metavar="SIZE", default="512MB", help="DuckDB's memory, beyond which it uses $TMPDIR (512MB)"
     )
+    add_transaction_wait(parser)
     add_common(parser)
     add_registry(parser)
     parser.set_defaults(run=run)

@@ -30,7 +30,7 @@ from commands.sql.files import describe_guesses, is_file, is_parquet_file, load_
 from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
 from commands.sql.losses import describe_losses
 from commands.sql.output import FORMATS, print_result, write_result
-from commands.sql.scan import describe_open_transactions, find_ranges, scan
+from commands.sql.scan import find_ranges, scan
 from commands.sql.store import CHUNK_ROWS, Workspace
 from commands.sql.syntax import Bounds, Node, Query, quote
 from commands.sql.table import Context, Table
@@ -136,7 +136,7 @@ class _Loader:
 
     def _check_losses(self, query: Query) -> None:
         losses = list(describe_losses(self._db, query, self._tables))
-        if losses and not self._options.allow_partial:
+        if losses and not self._options.result_rule.is_accepted:
             lines = "\n  ".join(["The result would be wrong, because columns would lose values:", *map(escape, losses)])
             raise ClientError(
                 f"{lines}\nAccept the loss with --allow-partial. For values of another type, you can also choose the "
@@ -216,10 +216,10 @@ class _Loader:
             bounds = Bounds(low={**Bounds().low, "_time": bounds.low["_time"]})
         table = TopicTable(context, topic, self._decoder, has_latest=has_latest)
         self._tables.append(table)
-        (ranges, open_transactions), next_check = find_ranges(client, topic, bounds), 1
+        ranges, next_check = find_ranges(client, topic, bounds), 1
         with (
-            progress(f"Reading {topic}", sum(map(len, ranges.values()))) as on_progress,
-            closing(scan(client, ranges, on_progress)) as batches,
+            progress(f"Reading {topic}", ranges.count_offsets()) as on_progress,
+            closing(scan(client, ranges, self._options, on_progress)) as batches,
         ):
             for records in batches:
                 table.add(records)
@@ -228,8 +228,6 @@ class _Loader:
                     table.publish()
                     if context.types.used == context.types.types.keys() and query.has_enough_rows():
                         break
-            else:
-                self._warn(topic, [describe_open_transactions(open_transactions)] if open_transactions else [])
         table.publish()
         table.add_registry_losses(
             is_named=named_url(self._options) is not None, has_registry=lambda: has_registry(self._options, client)

@@ -4,6 +4,7 @@ read.
 
 from __future__ import annotations
 
+import argparse
 from bisect import bisect_left
 from collections.abc import Callable, Generator
 from typing import Final, NamedTuple
@@ -11,9 +12,10 @@ from typing import Final, NamedTuple
 from admin.columns import FetchedRecords
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import Offsets, leaders, offsets_at, offsets_since
+from client.offsets import leaders, offsets_at, offsets_since
 from client.range_reader import RangeReader, damage_error
 from client.reader import FetchConfig
+from commands.records.open_transactions import ALL_TIMES, TransactionWait
 from commands.sql.syntax import Bounds
 from protocol.constants import EARLIEST, LATEST, READ_COMMITTED
 from protocol.errors import DecodeError
@@ -30,10 +32,13 @@ STALL_S: Final = 30.0
 
 class Ranges(NamedTuple):
     offsets: dict[TopicPartition, range]
-    open_transactions: Offsets
-    """The partitions in which an open transaction makes reading stop early, each with that transaction's first
-    offset.
-    """
+    blocked: dict[TopicPartition, range]
+    """The further offsets that the query needs, and that lie at or behind the first record of an open transaction."""
+    times: range
+    """The timestamps of the records that can affect the result."""
+
+    def count_offsets(self) -> int:
+        return sum(map(len, (*self.offsets.values(), *self.blocked.values())))
 
 
 def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
@@ -48,31 +53,36 @@ def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
     since = offsets_since(client, partitions, low["_time"])[0] if low["_time"] else first
     # The ends are read first, so that a record that arrives in between does not look like an open transaction.
     ends = offsets_at(client, partitions, LATEST)
-    ranges, open_transactions = {}, {}
+    ranges, blocked = {}, {}
     for each, stable in offsets_at(client, partitions, LATEST, isolation=READ_COMMITTED).items():
         end = min(stable, max(high["_offset"] + 1, first[each] + SAMPLE))
         ranges[each] = range(max(first[each], min(max(since[each], low["_offset"]), end - SAMPLE)), end)
-        if max(stable, since[each], low["_offset"]) < min(ends[each], high["_offset"] + 1):
-            open_transactions[each] = stable
-    return Ranges({each: offsets for each, offsets in ranges.items() if offsets}, open_transactions)
-
-
-def describe_open_transactions(offsets: Offsets) -> str:
-    first, offset = min(offsets.items())
-    others = f", and of {len(offsets) - 1} more" if len(offsets) > 1 else ""
-    return (
-        f"an open transaction ends the read of partition {first.partition} at offset {offset}{others}. "
-        "Later records are left out, even committed ones"
-    )
+        if rest := range(max(stable, since[each], low["_offset"]), min(ends[each], high["_offset"] + 1)):
+            blocked[each] = rest
+    # In `latest`, a record with an earlier time can supersede one that matches.
+    times = range(ALL_TIMES.start, high["_time"] + 1)
+    return Ranges({each: offsets for each, offsets in ranges.items() if offsets}, blocked, times)
 
 
 def scan(
-    client: Client, ranges: dict[TopicPartition, range], on_progress: Callable[[float], None]
+    client: Client, ranges: Ranges, options: argparse.Namespace, on_progress: Callable[[float], None]
 ) -> Generator[FetchedRecords]:
     """Yields the committed records in the offset ranges.
 
-    Raises ClientError if a range cannot be read completely, because the query's result would be wrong.
+    Raises ClientError if a range cannot be read completely, because the query's result would be wrong. The wait for
+    open transactions comes last, so that a query whose LIMIT is reached earlier does not wait.
     """
+    yield from _read(client, ranges.offsets, on_progress)
+    wait = TransactionWait(client, options.result_rule, options.transaction_wait_s, ranges.times)
+    ends = wait.find_ends(ranges.blocked)
+    rest = {each: range(offsets.start, ends[each]) for each, offsets in ranges.blocked.items()}
+    before = sum(map(len, ranges.offsets.values()))
+    yield from _read(client, rest, lambda done: on_progress(before + done))
+
+
+def _read(
+    client: Client, ranges: dict[TopicPartition, range], on_progress: Callable[[float], None]
+) -> Generator[FetchedRecords]:
     done = 0
     with RangeReader(client, FetchConfig(max_wait_ms=20, is_committed=True), STALL_S) as reader:
         for part in reader.read(ranges):

@@ -66,9 +66,7 @@ def test_only_committed_records_are_read(sql):
             producer.produce("shop.payments", json.dumps({"n": number}))
             producer.flush(DEADLINE_S)
             end(60)
-        assert sql.rows('select n from "shop.payments"') == [[1]]
-        assert "an open transaction ends the read of partition 0 at offset 4" in sql.errors
-        for bound in "where _offset <= 3", "limit 1":
+        for bound in "", "where _offset <= 3", "limit 1":
             assert (sql.rows(f'select n from "shop.payments" {bound}'), sql.errors) == ([[1]], "")
         producer.abort_transaction(DEADLINE_S)
 

@@ -157,8 +157,11 @@ def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
         assert (tools.consume_values(topic, "--read-committed", "-u", -2), tools.warnings) == ([1], "")
         assert tools.consume_values(topic, "-e", "-g", new_name(), "--read-uncommitted") == [1, 2, 3]
         assert "open transaction" in tools.download(topic).splitlines()[-1]
-        assert json.loads(tools.run("sql", f"select count(*) n from {topic}")) == {"n": 1}
-        assert "open transaction" in tools.warnings
+        count = ("sql", f"select count(*) n from {topic}", "--transaction-wait", "0s")
+        assert tools.run(*count, code=1) == ""
+        assert f"An open transaction holds back committed records of {topic}-0" in tools.warnings
+        assert json.loads(tools.run(*count, "--allow-partial")) == {"n": 1}
+        assert "warning: An open transaction" in tools.warnings
         client.abort_transaction(DEADLINE_S)
 
 
