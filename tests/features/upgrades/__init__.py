@@ -31,5 +31,6 @@ it includes `.applied.key`. Its keys and passwords protect nothing else.
 and tags of recovery and repair (`recovery.py`), with those of `keep-history` and watched groups
 (`kept_history.py`), and with a difference between replicas (`stored_difference.py`). One more has a single node, with
 tombstones' deadlines and a segment that ends with an empty batch (`expired_tombstones.py`). Another has
-both sides of `migrate topics`, with a finished and an unfinished copy (`migrated_copies.py`).
+both sides of `migrate topics`, with a finished and an unfinished copy (`migrated_copies.py`). From 70ab6ff on, that
+includes a stored finish, a protected topic and the audit history.
 """

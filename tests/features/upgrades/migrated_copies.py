@@ -1,6 +1,7 @@
-"""Two stopped nodes, `source` and `destination`, between which 0.9.0 has run `migrate topics`.
+"""Two stopped nodes, `source` and `destination`, between which a release has run `migrate topics`.
 
 - `FINISHED` is a compacted topic whose copy is finished. It has had one more record at the destination since.
+  From 70ab6ff on, its finish is stored in `__barnabas_migrations`, and the topic is protected.
 - `UNFINISHED` is still read-only at the destination, and the source has records that are not copied yet.
 
 Both have aborted transactions, and so placeholders. The destination also has a classic group whose record has the
@@ -17,12 +18,11 @@ from contextlib import closing
 from pathlib import Path
 
 from tests.features.migrate.applications import commit, write_transactions
-from tests.features.upgrades.make import without_owner
+from tests.features.upgrades.make import read_commit, without_owner
 from tests.support.librdkafka import create_topic, group_consumer, produce
 from tests.support.node import BarnabasNode
 from tests.support.waiting import DEADLINE_S, wait_until
 
-ARCHIVE = Path(__file__).parent / "clusters/migrated-copies-3a20248.tar.xz"
 FINISHED, UNFINISHED = "table", "orders"
 SIDES = ("source", "destination")
 # The records and offsets are as old as the archive.
@@ -33,10 +33,14 @@ PROPERTIES = {
 }
 
 
+def find_archive(commit):
+    return Path(__file__).parent / f"clusters/migrated-copies-{commit}.tar.xz"
+
+
 def write(checkout, source, destination):
-    def migrate(*words):
-        line = [checkout / ".venv/bin/barnabas", "migrate", "topics", *words, "--from", source]
-        subprocess.run([*line, "--bootstrap-server", destination], check=True, timeout=DEADLINE_S)
+    def run(*words):
+        line = [checkout / ".venv/bin/barnabas", *words, "--bootstrap-server", destination]
+        subprocess.run(line, check=True, timeout=DEADLINE_S)
 
     create_topic(source, FINISHED, 1, {"cleanup.policy": "compact"})
     create_topic(source, UNFINISHED, 2)
@@ -44,8 +48,9 @@ def write(checkout, source, destination):
     write_transactions(source, UNFINISHED, "copied", partitions=2)
     commit(source, "cache", FINISHED, [7])
     commit(source, "billing", UNFINISHED, [3, 5])
-    migrate(FINISHED, UNFINISHED)
-    migrate(FINISHED, "--finish")
+    run("migrate", "topics", FINISHED, UNFINISHED, "--from", source)
+    run("migrate", "topics", FINISHED, "--finish", "--from", source)
+    run("topic", "protect", FINISHED)
     write_transactions(source, UNFINISHED, "later", partitions=2)
     produce(destination, FINISHED, [b"after the finish"])
     with closing(group_consumer(destination, "members", {"group.protocol": "classic"})) as consumer:
@@ -65,7 +70,7 @@ def make(checkout):
         finally:
             for node in nodes:
                 node.kill()
-        with tarfile.open(ARCHIVE, "w:xz", preset=9) as archive:
+        with tarfile.open(find_archive(read_commit(checkout)), "w:xz", preset=9) as archive:
             for node in nodes:
                 archive.add(node.data, node.data.relative_to(name), filter=without_owner)
 

@@ -1,10 +1,11 @@
-"""The copies that 0.9.0's `migrate topics` has left are read whole, and the unfinished one can be finished."""
+"""The copies that a release's `migrate topics` has left are read whole, and the unfinished one can be finished."""
 
 import pytest
 
 from admin.migration import activity
 from tests.features.migrate.applications import read_commits, read_details
-from tests.features.upgrades.migrated_copies import ARCHIVE, FINISHED, PROPERTIES, SIDES, UNFINISHED
+from tests.features.operations.test_audit import read_loaded
+from tests.features.upgrades.migrated_copies import FINISHED, PROPERTIES, SIDES, UNFINISHED, find_archive
 from tests.support.archives import unpack
 from tests.support.kafka_commands import Commands
 from tests.support.librdkafka import produce
@@ -12,10 +13,12 @@ from tests.support.node import BarnabasNode
 
 pytestmark = pytest.mark.extended
 
+RELEASE_0_9, RELEASE_0_10 = "3a20248", "70ab6ff"
 
-@pytest.fixture
-def nodes(tmp_path):
-    unpack(ARCHIVE, tmp_path)
+
+@pytest.fixture(params=[RELEASE_0_9, RELEASE_0_10])
+def nodes(request, tmp_path):
+    unpack(find_archive(request.param), tmp_path)
     found = [BarnabasNode(tmp_path / side, PROPERTIES) for side in SIDES]
     try:
         for node in found:
@@ -37,6 +40,7 @@ def test_the_finished_copy_has_its_records_and_groups(nodes):
     produce(destination.bootstrap, FINISHED, [b"now"])
 
 
+@pytest.mark.parametrize("nodes", [RELEASE_0_9], indirect=True)
 def test_runs_leave_the_finished_copy_alone_and_the_check_cannot_tell(nodes, monkeypatch):
     monkeypatch.setattr(activity, "QUIET_S", 0.0)
     source, destination = nodes
@@ -48,6 +52,19 @@ def test_runs_leave_the_finished_copy_alone_and_the_check_cannot_tell(nodes, mon
     assert commands.rows(f"migrate topics {UNFINISHED} --from {source.bootstrap} --check")[0]["state"] == "equal"
     assert read_details(destination.bootstrap, FINISHED) == before
     produce(destination.bootstrap, FINISHED, [b"now"])
+
+
+@pytest.mark.parametrize("nodes", [RELEASE_0_10], indirect=True)
+def test_the_stored_finish_the_protection_and_the_audit_history_are_kept(nodes):
+    source, destination = nodes
+    commands = Commands(destination.bootstrap)
+    assert commands.rows(f"migrate topics {FINISHED} --from {source.bootstrap} --check")[0]["state"] == "equal"
+    assert "is protected" in commands.refusal(f"topic delete {FINISHED} --yes")
+    history = read_loaded(commands)
+    assert history.code == 0 and "barnabas.protected" in history.out
+    commands.text(f"topic unprotect {FINISHED}")
+    commands.text(f"topic delete {FINISHED} --yes")
+    assert "--again" in commands.refusal(f"migrate topics {FINISHED} --from {source.bootstrap}")
 
 
 def test_the_unfinished_copy_is_read_only_until_it_is_finished(nodes, monkeypatch):

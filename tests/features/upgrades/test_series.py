@@ -29,7 +29,7 @@ def load_history(data):
 
 
 # The first run of 3a20248 ended within `LOAD_DELAY_S`, so it stored nothing.
-@pytest.mark.parametrize(("release", "starts"), [("327f187", 2), ("ba9a032", 2), ("3a20248", 1)])
+@pytest.mark.parametrize(("release", "starts"), [("327f187", 2), ("ba9a032", 2), ("3a20248", 1), ("70ab6ff", 2)])
 def test_it_has_the_starts_and_the_written_records(tmp_path, release, starts):
     unpack(Path(__file__).with_name(f"{release}.tar.xz"), tmp_path)
     history = load_history(tmp_path / "clean")
