@@ -18,7 +18,7 @@ from common.listing import some_of
 
 VENV: Final = "venv"
 """The release name that stands for an installation in a Python virtual environment."""
-OLDEST_COMPATIBLE_RELEASE: Final = "0.9.0"
+OLDEST_COMPATIBLE_RELEASE: Final = "0.10.0"
 """The oldest release whose nodes may run beside those of this one. It is always the previous release."""
 NO_PREVIOUS_RELEASE: Final = (
     "this machine has no previous release to go back to. Run the older release's package instead; see "

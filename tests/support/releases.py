@@ -14,9 +14,9 @@ from tests.support.archives import unpack
 from tests.support.launcher import ROOT
 from tests.support.needs import needs_tool
 
-PREVIOUS_RELEASE = "3a20248fc24488547860a66ac6ee3e97bd90e588"
-"""The commit of 0.9.0. The first change after a release sets this to the commit of that release."""
-OLDEST_PREVIOUS_PYTHON = "3.11"
+PREVIOUS_RELEASE = "70ab6ff4180908aeb217a7f8b75091a738b27e3b"
+"""The commit of 0.10.0. The first change after a release sets this to the commit of that release."""
+OLDEST_PREVIOUS_PYTHON = "3.14"
 """The oldest Python that the previous release runs on."""
 
 

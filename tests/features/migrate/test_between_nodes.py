@@ -247,19 +247,14 @@ def test_the_console_offers_no_writes_to_an_unfinished_copy(old, new, monkeypatc
 
 
 @pytest.mark.long
-def test_the_previous_release_is_no_destination_but_opens_a_finished_copy(old, tmp_path):
+def test_the_previous_release_opens_a_finished_copy(old, tmp_path):
     create_topic(old.bootstrap, "history")
     write_transactions(old.bootstrap, "history", "a")
     commit(old.bootstrap, "archive", "history", [3])
     node = BarnabasNode(tmp_path)
-    current, node.checkout = node.checkout, build_checkout(PREVIOUS_RELEASE)
-    previous = node.checkout
+    current, previous = node.checkout, build_checkout(PREVIOUS_RELEASE)
     try:
         commands = Commands(node.start().bootstrap)
-        assert "runs an older release" in commands.refusal(f"migrate topics history --from {old.bootstrap}")
-        assert commands.rows("topic list") == []
-        node.checkout = current
-        node.restart()
         migrate(old, node, "history --finish")
         node.checkout = previous
         node.kill()  # The previous release recovers the log, with its placeholders.
@@ -283,7 +278,7 @@ def test_the_command_of_the_previous_release_still_copies_and_finishes(old, new)
     line = [*BARNABAS, "migrate", "topics", "older.*", "--from", old.bootstrap, "-b", new.bootstrap]
     for options in ([], ["--finish", "--force"]):
         subprocess.run([*line, *options], cwd=build_checkout(PREVIOUS_RELEASE), check=True, timeout=DEADLINE_S)
-    assert [each["state"] for each in migrate(old, new, "older.*")] == ["left alone"] * 2
+    assert [each["state"] for each in migrate(old, new, "older.* --check")] == ["equal"] * 2
     for name in ("older.created", "older.adopted"):
         assert read_details(new.bootstrap, name) == read_details(old.bootstrap, name)
         produce(new.bootstrap, name, [b"more"])

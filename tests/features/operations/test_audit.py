@@ -146,8 +146,7 @@ def test_a_node_makes_changes_and_stops_while_the_file_hangs(tmp_path, method):
 
 
 @pytest.mark.long
-def test_nodes_of_the_previous_release_and_their_upgrade(tmp_path, monkeypatch):
-    monkeypatch.setenv("SUDO_USER", "ann")
+def test_the_history_outlasts_an_upgrade_and_a_rollback(tmp_path):
     cluster = Cluster(tmp_path, (CONTROLLER, BROKER), {"offsets.topic.replication.factor": "1"})
     previous = build_checkout(PREVIOUS_RELEASE)
     controller, broker = cluster.nodes.values()
@@ -161,23 +160,10 @@ def test_nodes_of_the_previous_release_and_their_upgrade(tmp_path, monkeypatch):
     controller.checkout = broker.checkout = previous
     with running_cluster(cluster):
         run = Commands(cluster.bootstrap)
-        run.text("topic create unseen")
-        run.text("group seek readers -t unseen --to end -y")
-        done = run.run("cluster audit")
-        assert done.code == 1 and "Broker 2 runs Apache Kafka or an older" in done.errors
-        assert "complete" not in done.errors
-        switch(broker, current)
-        run.text("topic create unseen-too")
-        assert "Controller 1 runs Apache Kafka or an older release" in run.refusal("cluster audit")
-        switch(controller, current)
-        run.text("topic create seen")
-        wait_until(lambda: "seen" in [each["topic"] for each in run.rows("topic list")])
-        done = read_loaded(run)
-        assert (
-            done.code == 0 and read_topics(done) == ["seen"] and "node 1 started with an empty history" in done.errors
-        )
-        switch(controller, previous)
-        run.text("topic delete seen -y")
-        switch(controller, current)
-        done = read_loaded(run)
-        assert read_topics(done) == ["seen"] and "after a run that did not save its history" in done.errors
+        topics = []
+        for node, checkout in [(broker, current), (controller, current), (controller, previous)]:
+            topics.append(f"topic-{len(topics)}")
+            run.text(f"topic create {topics[-1]}")
+            switch(node, checkout)
+            done = poll(lambda: read_loaded(run), lambda done: done.code == 0)
+            assert read_topics(done) == topics and "did not save its history" not in done.errors

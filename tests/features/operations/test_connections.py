@@ -265,7 +265,7 @@ def test_failed_logins_of_a_deleted_user_are_recorded_after_a_restart(site):
 
 
 @pytest.mark.long
-def test_a_silent_broker_and_one_of_the_previous_release_are_named(tmp_path):
+def test_a_silent_broker_is_named_and_one_of_the_previous_release_replies(tmp_path):
     cluster = Cluster(tmp_path)
     first, silent, previous = cluster.nodes.values()
     previous.checkout, previous.storage_tool = build_checkout(PREVIOUS_RELEASE), BARNABAS
@@ -276,13 +276,14 @@ def test_a_silent_broker_and_one_of_the_previous_release_are_named(tmp_path):
         commands.text("topic create orders -p 3 -r 3")
         wait_until(lambda: "fetcher" in commands.run("cluster connections --all").out)
         done = commands.run("cluster connections")
-        assert (done.code, done.out) == (1, "") and "to the brokers that have replied" in done.errors
-        assert "Broker 3 runs Apache Kafka or an older release" in done.errors
+        assert (done.code, done.out) == (0, "")
 
         silent.send(signal.SIGSTOP)
         stack.callback(silent.send, signal.SIGCONT)
+        done = commands.run("cluster connections")
+        assert (done.code, done.out) == (1, "") and "to the brokers that have replied" in done.errors
         done = commands.run("user list")
-        assert done.code == 0 and "Broker 2 is down or unreachable" in done.errors and "Broker 3" in done.errors
+        assert done.code == 0 and "Broker 2 is down or unreachable" in done.errors and "Broker 3" not in done.errors
         assert json.loads(done.out)["connections"] is None
         assert "unknown" in commands.run("user list --table").out
         assert "Broker 2 is down or unreachable" in commands.run("user delete shop").errors

@@ -106,7 +106,7 @@ def test_it_needs_alter_on_the_cluster():
 
 
 @pytest.mark.long
-def test_it_waits_for_the_last_upgrade_and_the_previous_release_runs_again(tmp_path):
+def test_the_protection_outlasts_an_upgrade_and_a_rollback(tmp_path):
     cluster, previous = Cluster(tmp_path), build_checkout(PREVIOUS_RELEASE)
     for node in cluster.nodes.values():
         node.checkout, node.storage_tool = previous, BARNABAS
@@ -119,15 +119,12 @@ def test_it_waits_for_the_last_upgrade_and_the_previous_release_runs_again(tmp_p
     with running_cluster(cluster):
         run = Commands(cluster.bootstrap)
         run.text("topic create orders -r 3")
-        for node in cluster.nodes.values():
-            wait_until(lambda: "Upgrade" in run.refusal("topic protect orders"))
-            assert own_settings(cluster.bootstrap, "orders") == {}
-            restart(node, ROOT)
+        restart(cluster.nodes[1], ROOT)
         wait_until(lambda: run.run("topic protect orders").code == 0)
-        assert run.rows("topic list")[0]["protected"]
-        restart(cluster.nodes[1], previous)
-        assert own_settings(cluster.nodes[1].bootstrap, "orders") == WEEK
-        wait_until(lambda: "Upgrade" in run.refusal("topic protect orders"))
+        for node, checkout in [(2, ROOT), (3, ROOT), (1, previous)]:
+            restart(cluster.nodes[node], checkout)
+            assert own_settings(cluster.nodes[node].bootstrap, "orders") == {**WEEK, PROTECTED: "true"}
+            assert "is protected" in run.refusal("topic delete orders --yes")
 
 
 @pytest.mark.long

@@ -14,6 +14,7 @@ from fsck.metadata_salvage import SalvagedMetadata
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from storage.files import DiskFiles
 from tests.features.gateway.test_starting import command
+from tests.support.archives import unpack
 from tests.support.kafka_commands import Commands
 from tests.support.librdkafka import read_all
 from tests.support.node import ROOT, BarnabasNode
@@ -70,11 +71,10 @@ def test_a_cluster_that_began_without_normalizing_stays_so(node):
 
 
 @pytest.mark.long
-def test_a_cluster_of_the_previous_release_keeps_its_keys(node):
-    node.checkout = build_checkout(PREVIOUS_RELEASE)
+def test_a_cluster_from_before_the_choice_keeps_its_keys(node, tmp_path):
+    unpack(ROOT / "tests/features/upgrades/3a20248-core.tar.xz", tmp_path / "kept")
+    node.data = tmp_path / "kept/clean"
     node.start()
-    node.checkout = ROOT
-    node.restart()
     with command("rest", "-b", node.bootstrap) as url:
         assert not normalizes(node) and not normalizes(node, url)
     assert "normaliz" not in Commands(node.bootstrap).run("doctor").out

@@ -58,6 +58,8 @@ def find_mentions(manual):
 
 
 def is_accepted(words):
+    if words[0] == "kafka-dump-log":  # It is an alias.
+        words = ["dump-log", *words[1:]]
     try:
         if words[0] in COMMANDS:
             parse_options(client_parser(words[0]), words[1:])

@@ -71,7 +71,6 @@ def test_commands(tmp_path, is_new):
         assert [each["result"] for each in scrubs] == ["ok"] * 3 and any(each["compared_bytes"] for each in scrubs)
         wait_until(lambda: '"state": "ok"' in run.run("backup status").out)
 
-        # A node of 0.9.0 reports a rejected member only to tools that ask for all kinds of refusals.
         conflicting = {"partition.assignment.strategy": "cooperative-sticky", "log_level": 0}
         with member(cluster.bootstrap), closing(group_consumer(cluster.bootstrap, "shop", conflicting)) as rejected:
             rejected.subscribe(["orders"])

@@ -66,13 +66,13 @@ def test_a_raised_level_keeps_the_node_on_its_release(machine):
 @pytest.mark.parametrize(
     ("version", "state", "other_nodes", "is_refused"),
     [
-        ("0.8.0", NodeState.SERVING, [2, 3], True),
+        ("0.9.0", NodeState.SERVING, [2, 3], True),
         ("0.4.0+g1234567", NodeState.SERVING, [2], True),
-        ("0.8.0", NodeState.SERVING, [], False),
-        ("0.8.0", NodeState.STOPPED, [2, 3], False),
-        ("0.8.0", NodeState.FAILED, [2, 3], False),
-        ("0.9.0", NodeState.SERVING, [2, 3], False),
-        ("0.10.0.dev0", NodeState.SERVING, [2, 3], False),
+        ("0.9.0", NodeState.SERVING, [], False),
+        ("0.9.0", NodeState.STOPPED, [2, 3], False),
+        ("0.9.0", NodeState.FAILED, [2, 3], False),
+        ("0.10.0", NodeState.SERVING, [2, 3], False),
+        ("0.11.0.dev0", NodeState.SERVING, [2, 3], False),
         ("unknown", NodeState.SERVING, [2, 3], False),
     ],
 )
@@ -87,7 +87,7 @@ def test_a_node_before_the_previous_release_is_not_upgraded_beside_others(
     machine.state, machine.other_nodes = state, other_nodes
     before = read_layout(machine)
     if is_refused:
-        with pytest.raises(SetupError, match=r"Upgrade every node to 0\.9\.0 first"):
+        with pytest.raises(SetupError, match=r"Upgrade every node to 0\.10\.0 first"):
             machine.install()
         assert read_layout(machine) == before
     else:
