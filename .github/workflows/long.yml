@@ -42,7 +42,7 @@ jobs:
       image: python:3.14-trixie
       options: --privileged --init ${{ matrix.shard == 'kubernetes' && '--cgroupns host --volume /tmp' || '' }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0 # Tests upgrade from the commits of earlier releases.
@@ -60,11 +60,11 @@ jobs:
       matrix:
         shard: [docker, docker-setup]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v3

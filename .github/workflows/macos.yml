@@ -25,10 +25,10 @@ jobs:
     env:
       CI: "" # Tests of programs that are missing here are skipped, too.
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: ${{ matrix.python }}
       - run: make test-macos
