@@ -27,6 +27,7 @@ from common.tcp import open_connection
 from common.tcp_info import read_tcp_info
 from credentials.errors import AuthenticationError, CertificateError, HandshakeError
 from credentials.outgoing import Outgoing, SaslClient
+from protocol.apis import API_VERSIONS, BARNABAS_BACKUP, NODE_SOFTWARE
 from protocol.errors import DecodeError
 from protocol.exchange import (
     BEFORE_AGREEMENT,
@@ -144,6 +145,8 @@ class Connection:
             if client is not None:
                 self._is_authenticated = True
                 self._authenticate(client, deadline)
+            if claimed_name:
+                self._claim_name(deadline)
         except BaseException:
             self.close()
             raise
@@ -298,15 +301,34 @@ class Connection:
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
 
     def _negotiate_versions(self, deadline: Deadline) -> ApiVersionsResponse:
-        request = first_request()
-        if self._claimed_name:
-            set_tag(request, Tag.CLAIMED_NAME, self._claimed_name.encode(errors="replace"))
-        response = self._ask(request, NEWEST_API_VERSIONS, deadline.until_s)
+        response = self._ask(first_request(), NEWEST_API_VERSIONS, deadline.until_s)
         deadline.on_progress()
         if wants_oldest(response):
             response = self._ask(first_request(), OLDEST_API_VERSIONS, deadline.until_s)
             deadline.on_progress()
         return agreement(response)
+
+    def _claim_name(self, deadline: Deadline) -> None:
+        """Tells a Barnabas node who runs this client under `sudo`. Other servers have no use for a person's name."""
+        if self.newest_version(API_VERSIONS) < NEWEST_API_VERSIONS or not self._offers_private_api(deadline):
+            return
+        request = first_request()
+        set_tag(request, Tag.CLAIMED_NAME, self._claimed_name.encode(errors="replace"))
+        self._ask(request, NEWEST_API_VERSIONS, deadline.until_s)
+        deadline.on_progress()
+
+    def _offers_private_api(self, deadline: Deadline) -> bool:
+        """Only Barnabas has that API. A broker offers it to certain client ids, and a controller to other nodes."""
+        from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID  # only needed under sudo
+
+        request = first_request()
+        request.client_software_name = NODE_SOFTWARE
+        sent, frame = self._encode(request, NEWEST_API_VERSIONS, ADMIN_CALLS_CLIENT_ID)
+        self._write(frame, deadline.until_s)
+        response = self.receive(sent, deadline.until_s)
+        deadline.on_progress()
+        assert isinstance(response, ApiVersionsResponse)
+        return BARNABAS_BACKUP in ranges_of(response)
 
     def send(self, request: Message, until: float, newest: int | None = None) -> InFlightRequest:
         """Sends a request. Call `receive` before sending another.
@@ -339,10 +361,10 @@ class Connection:
         self._write(frame, until)
         return sent
 
-    def _encode(self, request: Message, version: int) -> tuple[InFlightRequest, bytes]:
+    def _encode(self, request: Message, version: int, client_id: str = "") -> tuple[InFlightRequest, bytes]:
         self._last_correlation_id += 1
         sent = InFlightRequest(api_key(request), version, self._last_correlation_id)
-        return sent, b"".join(frame_request(request, version, sent.correlation_id, self._client_id))
+        return sent, b"".join(frame_request(request, version, sent.correlation_id, client_id or self._client_id))
 
     def _write(self, frame: bytes, until: float) -> None:
         deadline, rest = Deadline(self._clock, until, is_fixed=self.has_fixed_deadlines), memoryview(frame)

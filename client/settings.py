@@ -50,8 +50,8 @@ class Settings(NamedTuple):
     because that limit must not be exceeded.
     """
     claimed_name: str = ""
-    """The person on whose behalf the client acts, for the audit log. It is sent as a tagged field of ApiVersions, which
-    Apache Kafka skips. Unlike a part of the client id, that field does not change which quotas apply.
+    """The person on whose behalf the client acts, for the audit log. Only Barnabas nodes get it, in a tagged field of
+    an ApiVersions request after the login. Unlike a part of the client id, it does not change which quotas apply.
     """
 
 
