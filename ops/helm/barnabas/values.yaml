@@ -106,8 +106,12 @@ auth:
 external:
   # Creates a Service for each broker.
   enabled: false
-  # Lets it be enabled without auth.nodeSecretName. Anyone who reaches the ports can then read and delete all data.
+  # Lets it be enabled without passwords or required client certificates. Anyone who reaches the ports can then read
+  # and delete all data.
   allowAnonymous: false
+  # Lets it be enabled with passwords but without TLS. Anyone on the network can then read the records, and try to
+  # guess the passwords from the logins.
+  allowPlaintextLogins: false
   type: NodePort
   # The name that clients use for a broker; {ordinal} stands for the pod's number. LoadBalancer requires it.
   # With NodePort, the default is the IP address of the pod's host.

@@ -216,6 +216,9 @@ def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script,
 
 
 ACL = "apply.acls[0].allow=User:shop read topic orders"
+EXTERNAL_TLS = "external.enabled=true,tls.secretName=tls"
+CLIENT_AUTH = r"config.ssl\.client\.auth"
+ANONYMOUS = "external.allowAnonymous=true"
 
 
 @pytest.mark.parametrize(
@@ -225,8 +228,10 @@ ACL = "apply.acls[0].allow=User:shop read topic orders"
         f"auth.nodeSecretName=nodes,auth.acls=true,{ACL}",
         f"auth.nodeSecretName=nodes,extraEnv[0].name=KAFKA_AUTHORIZER_CLASS_NAME,{ACL}",
         "external.enabled=true,external.allowAnonymous=true",
-        "external.enabled=true,external.allowAnonymous=null",
-        r"external.enabled=true,tls.secretName=tls,config.ssl\.client\.auth=required",
+        "external.allowAnonymous=null,external.allowPlaintextLogins=null,auth.nodeSecretName=nodes",
+        "external.enabled=true,auth.nodeSecretName=nodes,external.allowPlaintextLogins=true",
+        f"{EXTERNAL_TLS},extraEnv[0].name=KAFKA_LISTENER_NAME_EXTERNAL_SSL_CLIENT_AUTH,extraEnv[0].value=required",
+        f"{EXTERNAL_TLS},{CLIENT_AUTH}=required",
     ],
 )
 def test_values_that_skip_no_access_rule_are_accepted(values):
@@ -250,7 +255,16 @@ def test_values_that_skip_no_access_rule_are_accepted(values):
         ("watch.enabled=true", "needs watch.secretName"),
         (f"{WATCHED},watch.webhook=http://127.0.0.1:1", "webhook"),
         (f"auth.nodeSecretName=nodes,{ACL}", "needs auth.acls=true"),
-        ("external.enabled=true", "external.allowAnonymous=true"),
+        ("external.enabled=true", ANONYMOUS),
+        ("external.enabled=true,external.allowAnonymous=null", ANONYMOUS),
+        (f"external.enabled=true,{CLIENT_AUTH}=required", ANONYMOUS),
+        (f"{EXTERNAL_TLS},{CLIENT_AUTH}=requested", ANONYMOUS),
+        (rf"{EXTERNAL_TLS},{CLIENT_AUTH}=required,config.listener\.name\.external\.ssl\.client\.auth=none", ANONYMOUS),
+        (f"{EXTERNAL_TLS},{CLIENT_AUTH}=required,extraEnv[0].name=KAFKA_SSL_CLIENT_AUTH", ANONYMOUS),
+        (
+            "external.enabled=true,auth.nodeSecretName=nodes,external.allowPlaintextLogins=null",
+            "external.allowPlaintextLogins=true",
+        ),
         ("image.digest=latest", "digest"),
         ("config.node\\.id=1", "the chart sets it"),
     ],

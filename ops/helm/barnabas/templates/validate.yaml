@@ -22,10 +22,14 @@
 {{- fail "watch.enabled needs watch.secretName: a Secret with the receivers' URLs in the key webhook, ping or both" }}
 {{- end }}
 {{- end }}
-{{- /* With --reuse-values, an older release lacks the value, and stays open. */}}
-{{- $hasLogins := or .Values.auth.nodeSecretName (include "barnabas.setsKey" (list . "ssl.client.auth" "listener.name.external.ssl.client.auth")) }}
-{{- if and .Values.external.enabled (not $hasLogins) (not (dig "allowAnonymous" true .Values.external)) }}
-{{- fail "anyone who reaches the external ports could read and delete all data: set auth.nodeSecretName, or external.allowAnonymous=true" }}
+{{- /* With --reuse-values, an older release lacks the values that allow these, which then count as false. */}}
+{{- if .Values.external.enabled }}
+{{- if not (or (include "barnabas.hasExternalLogins" .) .Values.external.allowAnonymous) }}
+{{- fail "anyone who reaches the external ports could read and delete all data: set tls.secretName with auth.nodeSecretName or with ssl.client.auth=required in config, or set external.allowAnonymous=true" }}
+{{- end }}
+{{- if and .Values.auth.nodeSecretName (not .Values.tls.secretName) (not .Values.external.allowPlaintextLogins) }}
+{{- fail "logins and records would cross the external ports unencrypted: set tls.secretName, or external.allowPlaintextLogins=true" }}
+{{- end }}
 {{- end }}
 {{- if and .Values.external.enabled (eq .Values.external.type "LoadBalancer") }}
 {{- if or (not .Values.external.host) (and (gt $brokers 1) (not (contains "{ordinal}" .Values.external.host))) }}
