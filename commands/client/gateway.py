@@ -42,6 +42,8 @@ def _add_api(parser: argparse.ArgumentParser, api: ServiceSpec) -> None:
     parser.set_defaults(run=run, parser=parser, api=api)
 
 
+SERVICE_CONTAINER: Final = "BARNABAS_SERVICE_CONTAINER"
+"""The variable that the image sets when it takes the place of Confluent's image for the registry or the proxy."""
 ZOOKEEPER_S: Final = 120.0
 """How long to wait for a broker to register in ZooKeeper. The brokers may be starting at the same time as this
 service.
@@ -56,7 +58,7 @@ class ListenAddress(NamedTuple):
 
 
 def run(options: argparse.Namespace) -> int:
-    from gateway.apis import api_of, listening_with
+    from gateway.apis import api_of, listening_with, with_container_authentication
     from gateway.http.server import listen, serve
 
     api: ServiceSpec = options.api
@@ -65,6 +67,8 @@ def run(options: argparse.Namespace) -> int:
         logging.getLogger(name).setLevel(logging.INFO)
     properties = properties_of(api, options, os.environ)
     bound = {listen(place.host, place.port): place.scheme for place in listen_addresses(api, properties, options)}
+    if os.environ.get(SERVICE_CONTAINER):
+        properties = with_container_authentication(api, properties, [each.getsockname()[0] for each in bound])
     # Registries forward requests to each other over one of their listeners.
     wanted = properties.get("inter.instance.protocol") or properties.get("schema.registry.inter.instance.protocol", "")
     own = next((each for each, scheme in bound.items() if scheme == wanted.strip().lower()), next(iter(bound)))

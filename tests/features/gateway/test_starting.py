@@ -179,9 +179,12 @@ def test_containers_with_confluents_variables_are_registry_and_proxy() -> None:
         env=(KAFKA_REST_BOOTSTRAP_SERVERS=localhost:9092 KAFKA_REST_LISTENERS=http://0.0.0.0:8090)
         begin rest.log /etc/confluent/docker/run
         kill $node; wait $node
+        env=(KAFKA_REST_BOOTSTRAP_SERVERS=localhost:9092 KAFKA_REST_CLIENT_SECURITY_PROTOCOL=SASL_PLAINTEXT)
+        image /etc/confluent/docker/run || echo "refused with $?"
         cat node.log registry.log rest.log
     """)
     assert "Kafka Server started" in said
+    assert "KAFKA_REST_AUTHENTICATION_METHOD=NONE to allow that" in said and "refused with 1" in said
     assert "The schema registry is at http://0.0.0.0:8081 " in said
     assert "these settings of the schema registry have no effect: mistyped\n" in said
     assert "The REST proxy is at http://0.0.0.0:8090 " in said

@@ -34,7 +34,8 @@ take_arguments() {
 }
 
 # Execs a schema registry or a REST proxy, like confluentinc/cp-schema-registry and cp-kafka-rest, if the variables name
-# a cluster for one and configure no node. As in those images, other containers can reach it without authentication.
+# a cluster for one and configure no node. As in those images, other containers can reach it without authentication,
+# unless that would lend them a Kafka login: see commands/client/gateway.py.
 become_service() {
     local prefix name
     for name in PROCESS_ROLES LISTENERS ADVERTISED_LISTENERS ADVERTISED_HOST_NAME NODE_ID BROKER_ID ZOOKEEPER_CONNECT; do
@@ -48,7 +49,7 @@ become_service() {
     else
         return 0
     fi
-    any_of "${prefix}_AUTHENTICATION_METHOD" || export "${prefix}_AUTHENTICATION_METHOD=NONE"
+    export BARNABAS_SERVICE_CONTAINER=yes
     any_of "${prefix}_LISTENERS" || exec barnabas "$name" --host 0.0.0.0
     exec barnabas "$name"
 }
