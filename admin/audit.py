@@ -8,17 +8,19 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Mapping
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from admin.audit_filter import AuditFilter
 from admin.broker_calls import call_brokers
 from client.client import Client
 from client.errors import RefusedError
 from common.quantities import pluralize
 from common.times import time_text
 from protocol.errors import ErrorCode
-from protocol.extensions.audit_call import AuditEntry, AuditReply, Completeness, ReadAudit
+from protocol.extensions.audit_call import COUNT_MAX, AuditEntry, AuditReply, Completeness, ReadAudit
 
 _OLD: Final = "old:"
 
@@ -74,8 +76,24 @@ class ClusterAudit(NamedTuple):
         return f"Not shown: {pluralize(self.hidden_routine, 'routine change')}, such as the purges of Kafka Streams"
 
 
-def read_audit(client: Client, call: ReadAudit) -> ClusterAudit:
+def read_audit(client: Client, wanted: AuditFilter, count: int) -> ClusterAudit:
     """Returns the cluster's newest changes that match. Raises RefusedError without Alter on the cluster."""
+    if wanted.is_applied_by_nodes:
+        return merge_replies(*_ask_nodes(client, wanted.make_call(count)), count)
+    call = wanted.make_call(COUNT_MAX)
+    replies, missing = _ask_nodes(client, call)
+    for reply in replies.values():
+        reply.entries = [each for each in reply.entries if wanted.matches(each)]
+    found = merge_replies(replies, missing, count)
+    if found.hidden_routine:  # The nodes have also counted those that do not match.
+        replies, _ = _ask_nodes(client, replace(call, with_routine=True))
+        entries = chain.from_iterable(reply.entries for reply in replies.values())
+        return found._replace(hidden_routine=sum(each.is_routine and wanted.matches(each) for each in entries))
+    return found
+
+
+def _ask_nodes(client: Client, call: ReadAudit) -> tuple[dict[int, AuditReply], list[str]]:
+    """Returns the replies by node id, and a sentence for each node without one."""
     brokers = call_brokers(client, call, AuditReply)
     replies, missing = dict(brokers.replies), brokers.missing
     voters = {voter for reply in replies.values() for voter in reply.voters}
@@ -86,7 +104,7 @@ def read_audit(client: Client, call: ReadAudit) -> ClusterAudit:
             replies[controller] = passed_on.replies[broker]
         else:
             missing.append(f"Controller {controller} {_describe_failure(passed_on.errors.get(broker))}")
-    return merge_replies(replies, missing, call.count)
+    return replies, missing
 
 
 def merge_replies(replies: Mapping[int, AuditReply], missing: list[str], count: int) -> ClusterAudit:

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from admin.broker_calls import call_brokers
 from admin.revocation import ADMIN_USER, REGISTRY_USER
 from client.client import LOADED_S, Client
-from client.errors import ClientError, RefusedError
+from client.errors import ClientError, RefusedError, UnsupportedApiError
 from common.listing import some_of
 from common.quantities import duration_text, pluralize
 from config.services import REGISTRY_CLIENT_ID
@@ -29,8 +29,12 @@ from protocol.sasl.scram import MECHANISMS
 
 APPLICATIONS_NAMED: Final = 10
 """How many applications a warning names, for all users together."""
-_NODE_CLIENT_ID: Final = re.compile(r"(broker|node)-\d+-|AddPartitions\w*Manager")
-"""The start of the client ids with which brokers connect to each other, including those of Apache Kafka."""
+_NODE_CLIENT_ID: Final = re.compile(
+    r"broker-\d+-(fetcher-.+|txn-marker-sender|txn-checks|share-groups|dead-letters|tiered-storage|lag|repair|metrics)"
+    r"|node-\d+-can-stop|AddPartitions\w*Manager(-client)?-\d+"
+)
+"""The client ids with which brokers connect to each other, including those of Apache Kafka."""
+_KAFKA_SOFTWARE: Final = "apache-kafka-java"
 _TOOL_CLIENT_ID: Final = re.compile(r"(__)?barnabas")
 
 
@@ -114,6 +118,8 @@ def list_connections(client: Client, scope: Scope = Scope.APPLICATIONS) -> Clust
     """Asks all brokers for their connections. Raises ClientError, as for a user without Alter on the cluster."""
     asked = call_brokers(client, ListConnections(), ConnectionsReply)
     now_s = time.time()
+    has_kafka = any(isinstance(each, UnsupportedApiError) for each in asked.errors.values())
+    node_libraries = (SOFTWARE_NAME, _KAFKA_SOFTWARE) if has_kafka else (SOFTWARE_NAME,)
     connections = [
         ClientConnection(
             each.principal.removeprefix("User:"),
@@ -130,7 +136,7 @@ def list_connections(client: Client, scope: Scope = Scope.APPLICATIONS) -> Clust
         )
         for broker, reply in asked.replies.items()
         for each in reply.connections
-        if _is_in_scope(each, scope, client.client_id)
+        if _is_in_scope(each, scope, client.client_id, node_libraries)
     ]
     gaps = [f"{each}, so its connections are unknown" for each in asked.missing]
     gaps += [
@@ -153,10 +159,10 @@ def list_if_permitted(client: Client) -> ClusterConnections | None:
         return ClusterConnections([], [f"The open connections are unknown: {error}"])
 
 
-def _is_in_scope(connection: OpenConnection, scope: Scope, callers_id: str) -> bool:
+def _is_in_scope(connection: OpenConnection, scope: Scope, callers_id: str, node_libraries: Collection[str]) -> bool:
     match scope:
         case Scope.APPLICATIONS:
-            return not _is_own(connection, callers_id)
+            return not (_is_of_node(connection, node_libraries) or _is_of_tool(connection, callers_id))
         case Scope.OTHERS:
             return not _is_of_caller(connection, callers_id)
         case Scope.ALL:
@@ -175,10 +181,13 @@ def _is_of_caller(connection: OpenConnection, callers_id: str) -> bool:
     )
 
 
-def _is_own(connection: OpenConnection, callers_id: str) -> bool:
-    """A client id proves nothing alone, or any application could hide from the list."""
-    if connection.may_be_node and _NODE_CLIENT_ID.match(connection.client_id):
-        return True
+def _is_of_node(connection: OpenConnection, libraries: Collection[str]) -> bool:
+    """A client id proves nothing alone, and without logins every client has a node's permissions."""
+    has_node_id = _NODE_CLIENT_ID.fullmatch(connection.client_id) is not None
+    return has_node_id and connection.may_be_node and connection.library in libraries
+
+
+def _is_of_tool(connection: OpenConnection, callers_id: str) -> bool:
     if connection.library != SOFTWARE_NAME:
         return False
     if connection.may_be_caller and connection.client_id == callers_id:

@@ -21,6 +21,7 @@ from protocol.extensions.audit_call import (
     Completeness,
     ReadAudit,
 )
+from protocol.extensions.audit_matching import concerns_topic, is_by_user
 
 BYTES_PER_ENTRY: Final = 400
 """With its limit of entries, this gives a history's limit of bytes. A typical entry has half this size."""
@@ -111,19 +112,6 @@ def _matches(entry: AuditEntry, call: ReadAudit) -> bool:
     return (
         (call.since_ms is None or entry.time_ms >= call.since_ms)
         and (call.until_ms is None or entry.time_ms < call.until_ms)
-        and (call.user is None or call.user in _list_names(entry))
-        and (call.topic is None or _concerns(dict(entry.fields), call.topic))
+        and (call.user is None or is_by_user(entry, call.user))
+        and (call.topic is None or concerns_topic(entry, call.topic))
     )
-
-
-def _list_names(entry: AuditEntry) -> tuple[str, ...]:
-    user = entry.principal.partition(":")[2]
-    return entry.principal, user, user.removeprefix("CN="), entry.claimed_name
-
-
-def _concerns(fields: dict[str, str], topic: str) -> bool:
-    """Whether a change is about the topic, about an ACL that applies to it, or about its schemas."""
-    if fields.get("resource_type") == "TOPIC":
-        name = fields.get("resource", "")
-        return topic.startswith(name) if fields.get("pattern") == "PREFIXED" else name in (topic, "*")
-    return fields.get("topic") == topic or fields.get("subject") in (f"{topic}-key", f"{topic}-value")

@@ -77,7 +77,7 @@ def _add_connections(actions: Actions) -> None:
         actions, "connections", _run, "list the connected applications (exit code 1 if a broker is missing)"
     )
     add_names(connections, "user", "only these users: names or patterns (default: all)", count="*")
-    for option, text in (("--client-id", "client id"), ("--address", "IP address")):
+    for option, text in (("--client-id", "client id"), ("--address", "IP address or network")):
         connections.add_argument(
             option, action="append", default=[], metavar="PATTERN", help=f"only this {text}; can be repeated"
         )
@@ -113,8 +113,14 @@ def _add_audit(actions: Actions) -> None:
     audit.add_argument(
         "--until", type=saying_time_zone("--until", _parse_time), metavar="TIME", help="only changes before this time"
     )
-    audit.add_argument("--user", metavar="NAME", help="only changes by this user, or by this person under sudo")
-    audit.add_argument("-t", "--topic", metavar="TOPIC", help="only changes of this topic, its ACLs and its schemas")
+    for names, metavar, text in (
+        (["--user"], "NAME", "by this user, or by this person under sudo"),
+        (["-t", "--topic"], "TOPIC", "of this topic, its ACLs and its schemas"),
+        (["-g", "--group"], "GROUP", "of this group and its ACLs"),
+        (["--address"], "ADDRESS", "from this IP address or network"),
+    ):
+        described = f"only changes {text}; can be a pattern, and be repeated"
+        audit.add_argument(*names, action="append", default=[], metavar=metavar, help=described)
     audit.add_argument("--routine", action="store_true", help="include routine changes, such as Kafka Streams' purges")
     count = audit.add_mutually_exclusive_group()
     count.add_argument("-n", "--num", type=int, default=100, metavar="N", help="the newest N changes (default: 100)")

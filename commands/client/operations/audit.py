@@ -6,11 +6,13 @@ import argparse
 from typing import Final
 
 from admin.audit import describe_fields, read_audit
+from admin.audit_filter import AuditFilter
+from client.errors import ClientError
 from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.rows import Column, Row, cell_text, note, show, warn
 from common.exits import FAILED, OK
 from common.times import time_text
-from protocol.extensions.audit_call import COUNT_MAX, ReadAudit
+from protocol.extensions.audit_call import COUNT_MAX
 
 
 def _describe_details(row: Row) -> str:
@@ -32,16 +34,20 @@ _COLUMNS: Final = (
 def run(options: argparse.Namespace) -> int:
     if options.num < 1:
         usage_error(options, "--num must be at least 1")
-    call = ReadAudit(
-        count=COUNT_MAX if options.all else min(options.num, COUNT_MAX),
-        since_ms=options.since,
-        until_ms=options.until,
-        user=options.user,
-        topic=options.topic,
-        with_routine=options.routine,
-    )
+    try:
+        wanted = AuditFilter(
+            since_ms=options.since,
+            until_ms=options.until,
+            users=options.user,
+            topics=options.topic,
+            groups=options.group,
+            addresses=options.address,
+            with_routine=options.routine,
+        )
+    except ClientError as error:
+        usage_error(options, str(error))
     with client_of(options) as client:
-        found = read_audit(client, call)
+        found = read_audit(client, wanted, COUNT_MAX if options.all else min(options.num, COUNT_MAX))
     form = output_format(options)
     if found.changes:
         show((each.to_row() for each in found.changes), _COLUMNS, form)

@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
+from admin.address_filter import AddressFilter
 from admin.connections import choose_scope, format_age, group_applications, list_connections
-from commands.arguments import client_of, output_format
+from client.errors import ClientError
+from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.rows import NOTHING, Column, cell_text, note, show, warn
 from common.exits import FAILED, OK
 
@@ -40,6 +42,10 @@ _CONNECTIONS: Final = (
 
 def run(options: argparse.Namespace) -> int:
     users = [each.removeprefix("User:") for each in options.names]
+    try:
+        addresses = AddressFilter(options.address)
+    except ClientError as error:
+        usage_error(options, f"--address: {error}")
     with client_of(options) as client:
         found = list_connections(client, choose_scope(wants_all=options.all, names_user=bool(users)))
     chosen = [
@@ -47,7 +53,7 @@ def run(options: argparse.Namespace) -> int:
         for each in found.connections
         if _matches(each.user, users)
         and _matches(each.client_id, options.client_id)
-        and _matches(each.address, options.address)
+        and addresses.matches(each.address)
     ]
     form = output_format(options)
     if not chosen:

@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from admin.audit import describe_fields, read_audit
+from admin.audit_filter import AuditFilter
 from client.errors import ClientError, RefusedError
 from gateway.console.problems import text_of
-from gateway.console.request_context import RequestContext
+from gateway.console.request_context import Fields, RequestContext
 from gateway.console.typed_times import parse_time
 from gateway.console.views.lists import ListPage, paginate
-from protocol.extensions.audit_call import ReadAudit
 
 CHANGES_MAX: Final = 1000
 FILTER_CHARACTERS_MAX: Final = 2000
@@ -20,24 +20,33 @@ FILTER_CHARACTERS_MAX: Final = 2000
 def changes(context: RequestContext) -> Mapping[str, Any]:
     fields = context.fields
     try:
-        since_ms, until_ms = (
-            parse_time(fields[name], fields[f"{name}_zone"]) if fields[name] else None for name in ("since", "until")
-        )
+        wanted = _read_filter(fields)
     except ClientError as error:
         return {"found": ListPage((), 0, 1, 1, ""), "audit": None, "mistake": str(error)}
-    user, topic = (fields[name].strip()[:FILTER_CHARACTERS_MAX] or None for name in ("user", "topic"))
-    call = ReadAudit(
-        count=CHANGES_MAX,
-        since_ms=since_ms,
-        until_ms=until_ms,
-        user=user,
-        topic=topic,
-        with_routine=bool(fields["routine"]),
-    )
     try:
-        audit = read_audit(context.client, call)
+        audit = read_audit(context.client, wanted, CHANGES_MAX)
     except RefusedError as error:  # The other tabs may still be allowed.
         return {"found": None, "why": text_of(error, context.user_context.user)}
     page = paginate(range(len(audit.changes)), {"time": int}, "-time", {"page": fields["page"]})
     rows = [audit.changes[each].to_row() for each in page.rows]
     return {"found": ListPage(rows, *page[1:]), "audit": audit, "describe_fields": describe_fields}
+
+
+def _read_filter(fields: Fields) -> AuditFilter:
+    def read_time(name: str) -> int | None:
+        text = fields[name].strip()
+        return parse_time(text, fields[f"{name}_zone"]) if text else None
+
+    def read_values(name: str) -> list[str]:
+        text = fields[name].strip()[:FILTER_CHARACTERS_MAX]
+        return [text] if text else []
+
+    return AuditFilter(
+        since_ms=read_time("since"),
+        until_ms=read_time("until"),
+        users=read_values("user"),
+        topics=read_values("topic"),
+        groups=read_values("group"),
+        addresses=read_values("address"),
+        with_routine=bool(fields["routine"]),
+    )

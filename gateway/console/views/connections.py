@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, Final
 
+from admin.address_filter import AddressFilter
 from admin.connections import (
     Application,
     ClientConnection,
@@ -13,7 +15,7 @@ from admin.connections import (
     group_applications,
     list_connections,
 )
-from client.errors import RefusedError
+from client.errors import ClientError, RefusedError
 from gateway.console.problems import text_of
 from gateway.console.request_context import RequestContext
 from gateway.console.views.lists import Columns, paginate
@@ -35,5 +37,11 @@ def applications(context: RequestContext) -> Mapping[str, Any]:
     except RefusedError as error:  # The other tabs may still be allowed.
         return {"found": None, "why": text_of(error, context.user_context.user)}
     chosen = [each for each in found.connections if fields["user"] in ("", each.user)]
+    query: Mapping[str, str] = fields
+    if "/" in fields["q"]:
+        with suppress(ClientError):  # A client id may have a slash too.
+            network = AddressFilter([fields["q"]])
+            chosen = [each for each in chosen if network.matches(each.address)]
+            query = {**fields, "q": ""}
     rows = chosen if fields["each"] else group_applications(chosen)
-    return {"found": paginate(rows, _COLUMNS, "name", fields), "gaps": found.gaps, "format_age": format_age}
+    return {"found": paginate(rows, _COLUMNS, "name", query), "gaps": found.gaps, "format_age": format_age}

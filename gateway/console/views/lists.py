@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from client.name_matching import is_pattern
 from common.digits import without_separators
 
 type Columns[T] = Mapping[str, Callable[[T], object]]
@@ -29,7 +31,9 @@ def paginate[T](things: Iterable[T], columns: Columns[T], default: str, query: M
     """Filters and sorts `things` as the URL's `query` says, and returns the requested page of the list.
 
     `columns` are the sortable columns. The first column must be the item's name, because the query parameter `q`
-    searches that column. `default` is the default sort order.
+    searches that column, for a part or with a pattern such as `shop.*`.
+
+    `default` is the default sort order.
     """
     name = next(iter(columns.values()))
     wanted = query.get("q", "").strip().lower()
@@ -37,11 +41,18 @@ def paginate[T](things: Iterable[T], columns: Columns[T], default: str, query: M
     if sort.removeprefix("-") not in columns:
         sort = default
     key = columns[sort.removeprefix("-")]
-    found = sorted((each for each in things if wanted in str(name(each)).lower()), key=name)  # type: ignore[arg-type]
+    found = sorted((each for each in things if _matches(str(name(each)).lower(), wanted)), key=name)  # type: ignore[arg-type]
     found.sort(key=key, reverse=sort.startswith("-"))  # type: ignore[arg-type]
     pages = max(1, -(-len(found) // PAGE_ROWS))
     number = min(int_of(query.get("page"), 1), pages) or 1
     return ListPage(found[(number - 1) * PAGE_ROWS : number * PAGE_ROWS], len(found), number, pages, sort)
+
+
+def _matches(name: str, wanted: str) -> bool:
+    if wanted in name:
+        return True
+    # Some lists join several names of an item with spaces.
+    return is_pattern(wanted) and any(fnmatchcase(each, wanted) for each in (name, *name.split()))
 
 
 def int_of(text: str | None, default: int) -> int:

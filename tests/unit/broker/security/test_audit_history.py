@@ -240,6 +240,8 @@ async def test_filters(node):
     assert node.topics(user="ann") == node.topics(until_ms=middle_ms) == ["shop.orders"]
     assert node.topics(user="app") == node.topics(user="User:app") == ["shop.mails"]
     assert node.topics(topic="shop.mails") == ["shop.mails", None, None]
+    assert node.topics(topic="s*s") == ["shop.orders", "shop.mails", None, None]
+    assert node.topics(topic="hr.*") == [None]
     assert len(node.topics(since_ms=middle_ms)) == 4
     assert node.read(count=4).has_more and not node.read(count=5).has_more
 
