@@ -91,6 +91,8 @@ class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]
         root = Path(self.root)
         if version == "editable":
             _build_native(root).build_native(root)
+            # Everything is imported from the checkout, so copies in barnabas/_app would only mislead a search.
+            self.build_config.force_include.clear()
             return
         self._built = TemporaryDirectory()
         self._add_version(root, Path(self._built.name), build_data)
