@@ -10,10 +10,16 @@
 # node. See docs/start/containers.md for more.
 name: barnabas-secure
 
+# By default, Docker lets a container's log grow until the disk is full.
+x-logging: &logging
+  driver: json-file
+  options: {max-size: 20m, max-file: "5"}
+
 x-image: &image
   image: ${BARNABAS_IMAGE:-barnabas}
   # A missing image is built. Without this line, Compose would first ask a public registry for that name.
   pull_policy: never
+  logging: *logging
   init: true
   read_only: true
   tmpfs: [/tmp]

@@ -7,10 +7,16 @@
 # Ports are opened on this host only.
 name: barnabas-tiered
 
+# By default, Docker lets a container's log grow until the disk is full.
+x-logging: &logging
+  driver: json-file
+  options: {max-size: 20m, max-file: "5"}
+
 x-image: &image
   image: ${BARNABAS_IMAGE:-barnabas}
   # A missing image is built. Without this line, Compose would first ask a public registry for that name.
   pull_policy: never
+  logging: *logging
   restart: unless-stopped
   stop_grace_period: 60s
   read_only: true
@@ -22,6 +28,7 @@ services:
   s3:
     image: ${S3_IMAGE:-versity/versitygw:v1.8.0}
     restart: unless-stopped
+    logging: *logging
     # A folder in the data directory is a bucket, and a file is an object. MinIO has another layout, in which this server
     # would find none of the node's segments.
     entrypoint:

@@ -9,10 +9,16 @@
 # The variables below select other ports. See docs/start/containers.md for more.
 name: barnabas
 
+# By default, Docker lets a container's log grow until the disk is full.
+x-logging: &logging
+  driver: json-file
+  options: {max-size: 20m, max-file: "5"}
+
 x-image: &image
   image: ${BARNABAS_IMAGE:-barnabas}
   # A missing image is built. Without this line, Compose would first ask a public registry for that name.
   pull_policy: never
+  logging: *logging
   restart: unless-stopped
   init: true
   read_only: true
@@ -120,23 +126,28 @@ services:
       BARNABAS_COMPOSE_SERVICE: ${COMPOSE_PROJECT_NAME:-barnabas}/watch
 
   prometheus:
-    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.13.7}
     restart: unless-stopped
+    logging: *logging
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"]
     ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
+    # Compose does not notice a change in these files, so the manual's upgrade has --force-recreate.
     volumes:
       - ./ops/compose/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./ops/prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus:/prometheus
   grafana:
-    image: ${GRAFANA_IMAGE:-grafana/grafana:12.1.1}
+    image: ${GRAFANA_IMAGE:-grafana/grafana:13.4.1}
     restart: unless-stopped
+    logging: *logging
     environment:
       # Viewing needs no login. Changes need the user admin, with the password from the variable.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-admin}
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      # The Prometheus data source is a plug-in of the image. An update at the start that fails would leave it unloaded.
+      GF_PLUGINS_PREINSTALL_AUTO_UPDATE: "false"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/barnabas.json
     ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     volumes:

@@ -175,6 +175,13 @@ def test_one_service_builds_the_image_for_all_and_no_registry_is_asked(file) -> 
     assert [name for name in users if not starts_builder(name) or services[name]["pull_policy"] != "never"] == []
 
 
+@pytest.mark.parametrize("file", sorted(ROOT.glob("docker-compose*.yml")), ids=lambda each: each.name)
+def test_the_log_of_every_service_is_rotated(file) -> None:
+    rotated = {"driver": "json-file", "options": {"max-size": "20m", "max-file": "5"}}
+    services = yaml.safe_load(file.read_text())["services"]
+    assert [name for name, each in services.items() if each.get("logging") != rotated] == []
+
+
 def test_no_recipe_of_the_manual_builds_an_image_twice() -> None:
     texts = [each for page in PAGES.values() for each in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)]
     recipes = [yaml.safe_load(each)["services"] for each in texts if re.search("^services:$", each, re.MULTILINE)]
