@@ -475,6 +475,7 @@ class LogRepair:
         await self._close(segment)
         while log.segments_owner is not None and log.needs_repair:  # Such a pass ends within a second.
             await asyncio.sleep(PAUSE_S)
+        await self._replica.wait_until_idle()  # Retention or the cleaner may be taking the segments on the thread.
         copy = SegmentCopy(log, segment, self._end_of(segment))
         if log.segments_owner is not None or log.replacement is not None:
             raise LogChangedError

@@ -1,8 +1,10 @@
 """Checks that the event loop changes no log while it has handed that log over to its directory's thread.
 
-It watches the methods of `Log`, so it also checks that nothing else assigns a log's fields.
+Every method of `Log` counts as a change, unless it is named below. The check watches only those methods, so it also
+checks that nothing else assigns a log's fields.
 """
 
+import inspect
 import sys
 import traceback
 from contextlib import ExitStack, contextmanager
@@ -12,15 +14,34 @@ from broker.replication.directories.slow_directories import DirectoryThread
 from storage.log import Log
 from tests.faults.simulation.check import Check
 
-CHANGES = (
-    "append", "append_next", "append_as_follower", "roll", "skip_to", "truncate_to", "truncate_fully_and_start_at",
-    "restart_after_remote", "update_high_watermark", "advance_high_watermark", "advance_log_start_offset",
-    "delete_old_segments", "set_aside", "set_holes", "replace_lost_segment", "drop_lost_segments", "replay_producers",
-    "flush_begin", "flush_done", "flush_postponed", "update_config", "prepare_truncation", "set_tiered_end_offset",
-    "set_first_dirty_offset", "record_compaction", "note_compacted", "estimate_tombstones_due", "set_replacement",
-    "replace_segments", "set_suspicion_listener",
+READERS = (
+    "aborted_in", "aborted_transactions", "check_batches", "check_invariants", "check_last_read", "earliest_offset",
+    "end_offset_for_epoch", "flush_due", "has_old_segments", "is_in_older_segment", "is_remote", "largest_timestamp",
+    "latest_offset", "list_closed_on_disk", "local_retention_end", "locate_recent", "offset_for_timestamp",
+    "offset_of_max_timestamp", "read", "read_recent", "remote_prefix", "segment_at", "start_of_gap", "suspect",
+    "truncation_point",
 )  # fmt: skip
+"""These change nothing but the readers' own caches."""
+EXCEPTIONS = {
+    "close_files": "A directory that fails is taken offline without waiting for a thread that may hang.",
+    "confirm_tail": "Only the follower's fetcher uses that field, on the loop.",
+    "end_merge": "Only the repair that calls it changes that field.",
+    "fail": "It must not wait for a thread that may hang, and nothing undoes it.",
+    "note_missing": "Reads on any thread report the gaps that they find.",
+    "release_segments": "It must not wait in a cancelled task, and nobody else changes the field during a claim.",
+    "take_deletions": "A busy log must free space too. At worst, files set aside meanwhile stay until a start.",
+}
+"""The changes that need not wait for the thread, with the reasons."""
 OWN_MODULES = ("storage.log", "storage.readable_log")
+
+
+def list_public_methods():
+    """Includes the inherited ones, but no properties. Private methods run only within public ones."""
+    return [name for name, _ in inspect.getmembers(Log, inspect.isfunction) if not name.startswith("_")]
+
+
+def list_guarded_methods():
+    return [name for name in list_public_methods() if name not in READERS and name not in EXCEPTIONS]
 
 
 class LogOwnerCheck(Check):
@@ -32,7 +53,7 @@ class LogOwnerCheck(Check):
     def listening(self):
         with ExitStack() as stack:
             stack.enter_context(patch.object(DirectoryThread, "_do", self._mark_as_thread(DirectoryThread._do)))
-            for name in CHANGES:
+            for name in list_guarded_methods():
                 stack.enter_context(patch.object(Log, name, self._check_before(name, getattr(Log, name))))
             stack.enter_context(patch.object(Log, "__setattr__", self._check_assignments()))
             yield
