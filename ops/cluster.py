@@ -4,10 +4,12 @@
 
 Each node is a broker and a controller, with its own server.properties and data under DIR/node1, DIR/node2, ... Brokers
 listen on consecutive ports from PORT, and controllers 10,000 higher. Metrics and health checks use consecutive ports
-from 9404. All these ports must be free. Nodes are formatted at their first start, and keep their data. A node that is
-new or has lost its data joins the others, provided that they are a majority of their quorum. Ctrl-C stops all nodes. A
-node that exits for another reason is not restarted: kill one, watch how the others react, and restart it with the
-printed command.
+from 9404. All these ports must be free. Node 1 also serves the console and the schema registry, on the ports that
+`barnabas serve` would choose, so a busy port only moves them.
+
+Nodes are formatted at their first start, and keep their data. A node that is new or has lost its data joins the others,
+provided that they are a majority of their quorum. Ctrl-C stops all nodes. A node that exits for another reason is not
+restarted: kill one, watch how the others react, and restart it with the printed command.
 """
 
 from __future__ import annotations
@@ -17,18 +19,24 @@ import os
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from broker.environment import output
 from broker.network.sockets import bind
 from broker.process.processes import NodeProcess, ProcessGroup, say
+from config.node_config import CONSOLE_PORT, REGISTRY_PORT
 from config.property_text import parse_properties
+from config.services import CONSOLE_PORTS, REGISTRY
 from storage.checkpoints import META_PROPERTIES, decode_meta_properties
 
 BARNABAS = Path(sys.executable).with_name("barnabas")
+BROKER_PORT = 9092
 CONTROLLER_PORTS_ABOVE = 10_000
 METRICS_PORT = 9404
 CONTROLLERS = "controller.quorum.bootstrap.servers"
+MIN_INSYNC_REPLICAS = "min.insync.replicas"
 MAX_REPLICAS = 3
 """The default replication factor. With Kafka's default of 1, killing a node would take its partitions offline."""
 
@@ -40,10 +48,16 @@ controller.listener.names=CONTROLLER
 controller.quorum.bootstrap.servers={controllers}
 controller.quorum.auto.join.enable=true
 default.replication.factor={replicas}
+min.insync.replicas={min_insync_replicas}
 log.dirs={directory}/data
 log.flush.interval.messages=1
 metrics.port={metrics_port}
 """
+
+
+class HttpPorts(NamedTuple):
+    console: int
+    registry: int
 
 
 class Node:
@@ -75,30 +89,66 @@ class Node:
         """Requires a formatted node."""
         return decode_meta_properties(self.meta_properties.read_bytes()).cluster_id or ""
 
-    def write_properties(self, nodes: Sequence[Node]) -> None:
-        self.directory.mkdir(parents=True, exist_ok=True)
-        self.file.write_text(
-            PROPERTIES.format(
-                node_id=self.id,
-                port=self.port,
-                controller_port=self.port + CONTROLLER_PORTS_ABOVE,
-                controllers=",".join(node.controller for node in nodes),
-                replicas=min(len(nodes), MAX_REPLICAS),
-                directory=self.directory,
-                metrics_port=self.metrics_port,
-            )
+    @property
+    def ports(self) -> tuple[int, ...]:
+        return self.port, self.port + CONTROLLER_PORTS_ABOVE, self.metrics_port
+
+    def write_properties(self, nodes: Sequence[Node], min_insync_replicas: int, http: HttpPorts | None) -> None:
+        text = PROPERTIES.format(
+            node_id=self.id,
+            port=self.port,
+            controller_port=self.port + CONTROLLER_PORTS_ABOVE,
+            controllers=",".join(node.controller for node in nodes),
+            replicas=min(len(nodes), MAX_REPLICAS),
+            min_insync_replicas=min_insync_replicas,
+            directory=self.directory,
+            metrics_port=self.metrics_port,
         )
+        if http is not None:
+            text += f"{CONSOLE_PORT}={http.console}\n{REGISTRY_PORT}={http.registry}\n"
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self.file.write_text(text)
 
 
 def barnabas(*arguments: str) -> str:
     return subprocess.run([str(BARNABAS), *arguments], check=True, capture_output=True, text=True).stdout.strip()
 
 
+def read_previous_values(data: Path, key: str) -> list[str]:
+    """Returns the values that a key had in the nodes' files when the cluster was last started."""
+    values = []
+    for file in data.glob("node*/server.properties"):
+        values += [entry.value for entry in parse_properties(file.read_text()) if entry.key == key]
+    return values
+
+
 def nodes_before(data: Path) -> int:
     """How many nodes the cluster had when it was last started; 0 if there is none."""
-    texts = [file.read_text() for file in data.glob("node*/server.properties")]
-    settings = [{entry.key: entry.value for entry in parse_properties(text)} for text in texts]
-    return max((len(of_node[CONTROLLERS].split(",")) for of_node in settings if CONTROLLERS in of_node), default=0)
+    return max((len(each.split(",")) for each in read_previous_values(data, CONTROLLERS)), default=0)
+
+
+def choose_min_insync_replicas(data: Path, nodes: Sequence[Node]) -> int:
+    """An existing cluster keeps its value, because a higher one could make its topics reject writes."""
+    if any(node.is_formatted for node in nodes):
+        return min(map(int, read_previous_values(data, MIN_INSYNC_REPLICAS)), default=1)
+    return 2 if len(nodes) >= MAX_REPLICAS else 1
+
+
+def find_free_port(preferred: Sequence[int], nodes: Sequence[Node]) -> int:
+    """Returns the first preferred port that neither another program nor a node uses, or else any free one."""
+    reserved = {port for node in nodes for port in node.ports}
+    for port in preferred:
+        with suppress(OSError), bind("127.0.0.1", port) as probe:
+            if probe.getsockname()[1] not in reserved:
+                return int(probe.getsockname()[1])
+    with bind("127.0.0.1", 0) as probe:
+        return int(probe.getsockname()[1])
+
+
+def choose_http_ports(nodes: Sequence[Node]) -> HttpPorts:
+    # Commands assume that the registry on the default port belongs to the broker on the default port.
+    registry_ports = [REGISTRY.port] if nodes[0].port == BROKER_PORT else []
+    return HttpPorts(find_free_port(CONSOLE_PORTS, nodes), find_free_port(registry_ports, nodes))
 
 
 def check_majority(nodes: Sequence[Node], before: int) -> None:
@@ -130,7 +180,7 @@ def format_new(nodes: Sequence[Node]) -> None:
 def check_ports(nodes: Sequence[Node]) -> None:
     """A node that is still running, from the quick start for example, would leave the cluster one short."""
     for node in nodes:
-        for port in (node.port, node.port + CONTROLLER_PORTS_ABOVE, node.metrics_port):
+        for port in node.ports:
             try:
                 bind("127.0.0.1", port).close()
             except OSError as error:
@@ -140,11 +190,31 @@ def check_ports(nodes: Sequence[Node]) -> None:
                 ) from None
 
 
+def prepare(data: Path, nodes: Sequence[Node], http: HttpPorts) -> None:
+    """Writes the nodes' settings, and formats the nodes that have no data."""
+    check_majority(nodes, nodes_before(data))
+    min_insync_replicas = choose_min_insync_replicas(data, nodes)
+    for node in nodes:
+        node.write_properties(nodes, min_insync_replicas, http if node is nodes[0] else None)
+    format_new(nodes)
+
+
+def describe_ready(nodes: Sequence[Node], http: HttpPorts) -> str:
+    servers = ",".join(f"127.0.0.1:{node.port}" for node in nodes)
+    return (
+        "\nBarnabas is ready.\n\n"
+        f"  Kafka clients    {servers}\n"
+        f"  Console          http://127.0.0.1:{http.console}\n"
+        f"  Schema registry  http://127.0.0.1:{http.registry}\n\n"
+        "Node 1 serves the console and the registry. Ctrl-C stops all nodes.\n\n"
+    )
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description="Three nodes on this machine that are one cluster.")
     parser.add_argument("--data", type=Path, default=Path("data-cluster"), help="default: %(default)s")
     parser.add_argument("--nodes", type=int, default=3, help="default: %(default)s")
-    parser.add_argument("--port", type=int, default=9092, help="the first broker's; default: %(default)s")
+    parser.add_argument("--port", type=int, default=BROKER_PORT, help="the first broker's; default: %(default)s")
     parser.add_argument("--metrics-port", type=int, default=METRICS_PORT, help="the first node's; default: %(default)s")
     options = parser.parse_args(arguments)
     nodes = [
@@ -152,10 +222,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         for index in range(options.nodes)
     ]
     check_ports(nodes)
-    check_majority(nodes, nodes_before(options.data))
-    for node in nodes:
-        node.write_properties(nodes)
-    format_new(nodes)
+    http = choose_http_ports(nodes)
+    prepare(options.data, nodes, http)
     files = {node.process: node.file for node in nodes}
 
     def on_end(process: NodeProcess) -> None:
@@ -165,8 +233,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     group = ProcessGroup([node.process for node in nodes], on_end)
     group.handle_signals()
     output.take_over()
-    say(f"bootstrap servers: {','.join(f'127.0.0.1:{node.port}' for node in nodes)}; Ctrl-C stops all\n")
-    return group.run()
+    return group.run(on_ready=lambda: say(describe_ready(nodes, http)))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""`make cluster`, before it starts anything."""
+"""`make cluster`, before it starts anything. tests/packaging/test_readme.py runs it."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from ops import cluster
 from protocol.messages.control_records import VotersRecord
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.snapshots import read_control_records
+from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.extended
 
@@ -29,17 +30,37 @@ def test_a_port_in_use_is_reported() -> None:
 def test_topics_survive_the_loss_of_a_node(tmp_path: Path) -> None:
     nodes = [cluster.Node(number, tmp_path / f"node{number}", 9091 + number, 0) for number in range(1, 6)]
     for some, replicas in ((nodes[:1], 1), (nodes[:3], 3), (nodes, 3)):
-        some[0].write_properties(some)
+        some[0].write_properties(some, 1, None)
         assert load_node_config(some[0].file).config.default_replication_factor == replicas
 
 
 def of(directory: Path, count: int) -> list[cluster.Node]:
     nodes = [cluster.Node(number, directory / f"node{number}", 9091 + number, 0) for number in range(1, count + 1)]
-    cluster.check_majority(nodes, cluster.nodes_before(directory))
-    for node in nodes:
-        node.write_properties(nodes)
-    cluster.format_new(nodes)
+    cluster.prepare(directory, nodes, cluster.HttpPorts(8080, 8081))
     return nodes
+
+
+def read_min_insync_replicas(nodes):
+    return {load_node_config(node.file).config.min_insync_replicas for node in nodes}
+
+
+def test_only_a_new_cluster_of_three_needs_two_replicas_in_sync(tmp_path):
+    assert read_min_insync_replicas(of(tmp_path / "alone", 1)) == {1}
+    nodes = of(tmp_path, 3)
+    assert read_min_insync_replicas(nodes) == {2}
+    assert read_min_insync_replicas(of(tmp_path, 3)) == {2}
+    for node in nodes:  # As 0.10.0 wrote them.
+        node.file.write_text(node.file.read_text().replace("min.insync.replicas=2\n", ""))
+    assert read_min_insync_replicas(of(tmp_path, 3)) == {1}
+
+
+def test_a_port_of_another_program_or_of_a_node_is_skipped():
+    of_node, free = free_ports(2)
+    nodes = [cluster.Node(1, Path("node1"), of_node, 0)]
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        busy = other.getsockname()[1]
+        assert cluster.find_free_port([busy, of_node, free], nodes) == free
+        assert cluster.find_free_port([busy], nodes) not in (0, busy)
 
 
 def votes_from_the_beginning(node: cluster.Node) -> bool:
