@@ -20,7 +20,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 
 help:
 	@echo "make run        start a node on 127.0.0.1:9092, with its data in ./data"
-	@echo "make cluster    start three nodes on 127.0.0.1:9092 to 9094, with their data in ./data-cluster"
+	@echo "make cluster    start three nodes on 127.0.0.1:9092 to 9094, a console and a registry, with data in ./data-cluster"
 	@echo "make setup      install Barnabas and the development tools into .venv"
 	@echo
 	@echo "make check      run the linter, the formatter, the type checker and the import contracts"
@@ -46,6 +46,7 @@ help:
 		|| { echo "Python 3.14 or later is needed; say which: make PYTHON=python3.14"; exit 1; }
 	@$(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m venv .venv 2> /dev/null || { \
 		test "$$(id -u)" = 0 && command -v apt-get > /dev/null \
+		&& echo "$(PYTHON) cannot make a virtual environment; running: apt-get install python3-venv" \
 		&& apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv > /dev/null \
 		&& $(PYTHON) -m venv --clear .venv; } \
 		|| { echo "$(PYTHON) cannot make a virtual environment; on Debian: apt install python3-venv"; exit 1; }
@@ -84,12 +85,16 @@ setup: .venv/.setup
 setup-test: .venv/.test
 	@$(COMPILE)
 
+ACTIVATE_HINT := echo "To get the command barnabas in another terminal, run: . $(BIN)/activate"
+
 run: .venv/.run
 	@$(COMPILE)
+	@$(ACTIVATE_HINT)
 	$(BIN)/barnabas serve
 
 cluster: .venv/.run
 	@$(COMPILE)
+	@$(ACTIVATE_HINT)
 	$(BIN)/python -m ops.cluster
 
 check: setup

@@ -12,9 +12,21 @@ _INSTALL: Final = (
     "pipx install .    # or: uv tool install .",
     "pipx install barnabas    # or: uv tool install barnabas",
 )
+_README_MAKE: Final = "make run     # sets up .venv, starts a broker\nmake test    # runs tests"
+_README_INSTALL: Final = (
+    "To [install](docs/start/install.md) the command: `pip install pipx && pipx install .`, "
+    "or `pip install uv && uv tool install .`\n\n"
+)
 _FIXTURE: Final = ('"git+URL#subdirectory=barnabas/testing"', "pytest-barnabas")
 REPLACEMENTS: Final = {
-    "README.md": (_INSTALL, (" or later. In a clone:", " or later:")),
+    "README.md": (
+        (_README_INSTALL, ""),
+        ("`make`, and Python 3.14 or later. In a clone:", "Python 3.14 or later, and pipx or uv:"),
+        (_README_MAKE, f"{_INSTALL[1]}\nbarnabas serve"),
+        (", after `. .venv/bin/activate`:", ":"),
+        ("can connect:", "can connect, here after `pip install confluent-kafka`:"),
+        ("`pip install pytest`", "`pip install pytest-barnabas`"),
+    ),
     "docs/start/install.md": (
         _INSTALL,
         (" It is not published on PyPI or in an image\nregistry, so you install it from this repository.", ""),

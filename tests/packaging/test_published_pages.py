@@ -15,12 +15,13 @@ from tests.packaging.programs import ROOT
 URL = "https://git.example/owner/barnabas"
 RELEASE = Repository(URL, "1.2.0")
 README = (ROOT / "README.md").read_text()
+PUBLISHED_README = RELEASE.published_page("README.md", README)
 
 
 def test_each_link_on_pypi_leads_to_a_file_of_the_tag():
     links = re.findall(r"\]\((.+?)\)", RELEASE.pypi_page(README))
     files = [re.fullmatch(rf"{URL}/(blob|raw)/v1\.2\.0/([^#]+).*", each) for each in links]
-    assert len(links) == README.count("](") and all(files)
+    assert len(links) == PUBLISHED_README.count("](") and all(files)
     assert [each[2] for each in files if not (ROOT / each[2]).is_file()] == []
     assert [each[2] for each in files if each[1] == "raw"] == ["docs/pictures/overview.png"]
 
@@ -42,7 +43,7 @@ def test_no_published_page_has_a_placeholder_or_denies_the_publication():
 
 
 def test_a_reworded_page_is_not_published():
-    with pytest.raises(ValueError, match=r"README\.md no longer has 'pipx install"):
+    with pytest.raises(ValueError, match=r"README\.md no longer has .*pipx install"):
         RELEASE.pypi_page(README.replace("pipx install .", "pipx install ./"))
 
 
@@ -69,8 +70,8 @@ def test_the_help_names_the_manual_only_if_the_build_knows_it(monkeypatch):
 
 
 def test_the_rehearsal_finds_the_commands_of_the_readme():
-    found = parse_quick_start(README)
+    found = parse_quick_start(PUBLISHED_README)
     assert (found.serve, found.value) == ("barnabas serve", "hello")
     assert found.commands == ("barnabas produce greetings hello", "barnabas consume greetings -e")
     with pytest.raises(ReleaseError, match="another form"):
-        parse_quick_start(README.replace("\n$ ", "\n% "))
+        parse_quick_start(PUBLISHED_README.replace("\n$ ", "\n% "))

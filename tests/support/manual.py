@@ -24,5 +24,10 @@ def readme_blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)
 
 
+def readme_commands() -> list[str]:
+    """Returns the commands that the README shows with their output."""
+    return re.findall(r"^\$ (.+)$", (ROOT / "README.md").read_text(), re.M)
+
+
 def properties(block: str) -> dict[str, str]:
     return dict(line.split("=", 1) for line in block.splitlines() if line and not line.startswith("#"))

@@ -6,34 +6,25 @@ from urllib.request import urlopen
 
 import pytest
 
-from ops.release.readme_commands import parse_quick_start
 from tests.support.launcher import ROOT
-from tests.support.manual import readme_blocks
+from tests.support.manual import readme_blocks, readme_commands
 
 pytestmark = pytest.mark.extended
 
-CHECKOUT = """\
-from confluent_kafka import Producer
-
-def checkout(servers, order):
-    producer = Producer({"bootstrap.servers": servers})
-    producer.produce("orders", str(order))
-    producer.flush()
-"""
-
 
 def test_the_start_of_the_readme(shell):
-    quick_start = parse_quick_start((ROOT / "README.md").read_text())
-    assert quick_start.value in [shell.run(each).stdout for each in quick_start.commands][-1]
+    produce, consume = readme_commands()
+    shell.run(produce)
+    assert "hello" in shell.run(consume).stdout
     program, _ = readme_blocks("python")
     shell.run(shlex.join(["python", "-c", program]))
-    assert "from Python" in shell.run(quick_start.commands[-1]).stdout
+    assert "from Python" in shell.run(consume).stdout
 
 
 def test_the_pytest_example_of_the_readme(shell):
     _, example = readme_blocks("python")
-    shell.run(f"printf %s {shlex.quote(CHECKOUT + example)} > test_checkout.py")
-    assert "1 passed" in shell.run("pytest -q test_checkout.py").stdout
+    shell.run(f"printf %s {shlex.quote(example)} > test_order.py")
+    assert "1 passed" in shell.run("pytest -q test_order.py").stdout
 
 
 def test_the_tutorial(shell):
