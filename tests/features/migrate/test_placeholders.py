@@ -7,7 +7,7 @@ import pytest
 from protocol.records.batch import iter_batches
 from tests.faults.client_events.libraries import LIBRARIES
 from tests.features.migrate.applications import commit, read_details, read_with_all_libraries, write_transactions
-from tests.features.upgrades.migrated_copies import ARCHIVE, FINISHED, PROPERTIES
+from tests.features.upgrades.migrated_copies import FINISHED, PROPERTIES, find_archive
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.archives import unpack
 from tests.support.compacted_logs import QUICK_CLEANER, segments_of
@@ -59,7 +59,7 @@ def test_apache_kafka_compacts_copies_with_aborted_transactions_and_a_later_star
 
 
 def test_apache_kafka_compacts_a_copy_of_0_9_0_after_the_steps_of_the_manual(tmp_path):
-    unpack(ARCHIVE, tmp_path)
+    unpack(find_archive("3a20248"), tmp_path)
     node = BarnabasNode(tmp_path / "destination", PROPERTIES | QUICK_CLEANER)
     (block,) = blocks("start/migrate-topics", "The way back", "sh")
     alter, search = block.replace("NAME", FINISHED).splitlines()
