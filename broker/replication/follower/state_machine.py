@@ -677,7 +677,7 @@ class FetcherStateMachine:
             size = self._sizes.first_bytes(len(self._lagging) or 1)
         else:
             size = self._sizes.in_sync_bytes
-        # More than a segment holds could not be appended at once.
+        # The batches of one response go into one segment.
         return min(size, state.replica.log.config.segment_bytes) or 1
 
     # The fast path. The general one can take over after each of these steps.

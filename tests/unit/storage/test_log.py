@@ -82,6 +82,14 @@ class TestAppend:
             append(log, batch(1, value=bytes(2000)))
         assert log.log_end_offset == 0
 
+    def test_a_follower_takes_batches_that_are_larger_than_a_segment(self) -> None:
+        log = new_log(SMALL)
+        batches = [batch(1, offset=offset, leader_epoch=0, value=bytes(2000)) for offset in (3, 4, 5)]
+        for each in batches:
+            log.append_as_follower(each, leader_epoch=0, now_ms=NOW)
+        assert [segment.size for segment in log.segments] == [len(each) for each in batches]
+        assert log.read(4, SMALL.segment_bytes, max_offset=6).read() == batches[1]
+
     def test_duplicate_is_answered_with_its_first_offsets(self) -> None:
         log = new_log()
         append(log, batch(2))
