@@ -169,14 +169,9 @@ class SharePartitionManager:
             responses[partition_id] = PartitionData(partition_index=partition_id[1], error_code=code)
         if len(group.partitions) > loaded_before:
             limits = limits._replace(is_one_partition=True)
-        if len(partitions) > 1:
-            # Each fetch begins with another partition, so a full one does not starve the others.
-            turn = (session.epoch - 1) % len(partitions)
-            partitions = partitions[turn:] + partitions[:turn]
         fetch = ShareFetch(params, limits, partitions, responses)
         fetch.start()
-        if not fetch.done():
-            session.set_waiting_fetch(fetch)
+        session.add_fetch(fetch)
         return fetch
 
     # The node.

@@ -51,6 +51,7 @@ class ShareSession:
         self.connection = connection
         self.epoch = 1
         self.partitions: dict[PartitionId, SessionPartition] = {}
+        """The partitions, in the order in which the next fetch tries them."""
         self.fetch: ShareFetch | None = None
         """The session's ShareFetch that is waiting for records, if any."""
 
@@ -69,13 +70,19 @@ class ShareSession:
         if fetch is not None:
             fetch.abort()
 
-    def set_waiting_fetch(self, fetch: ShareFetch) -> None:
-        self.fetch = fetch
-        fetch.add_done_callback(self._forget)
+    def add_fetch(self, fetch: ShareFetch) -> None:
+        if fetch.done():
+            self._on_fetch_done(fetch)
+        else:
+            self.fetch = fetch
+            fetch.add_done_callback(self._on_fetch_done)
 
-    def _forget(self, fetch: ShareFetch) -> None:
+    def _on_fetch_done(self, fetch: ShareFetch) -> None:
         if self.fetch is fetch:
             self.fetch = None  # Its response keeps files open.
+        # The partition that was served first is tried last next time, so that its backlog cannot starve the others.
+        if (served := fetch.first_served) is not None and served in self.partitions:
+            self.partitions[served] = self.partitions.pop(served)
 
 
 class ShareSessions:

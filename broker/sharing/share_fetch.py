@@ -42,7 +42,7 @@ class ShareFetch(Deferred[None]):
     errors.
     """
 
-    __slots__ = ("_limits", "_params", "_timer", "partitions", "responses", "size")
+    __slots__ = ("_limits", "_params", "_timer", "first_served", "partitions", "responses", "size")
 
     def __init__(
         self,
@@ -58,6 +58,7 @@ class ShareFetch(Deferred[None]):
         self.partitions = partitions
         self.responses = responses
         self.size = 0
+        self.first_served: PartitionId | None = None
 
     def start(self) -> None:
         limits = self._limits
@@ -137,6 +138,7 @@ class ShareFetch(Deferred[None]):
             count = sum([run.size for run in delivery.runs])
             partition.group.context.counters.acquired += count
             partition.replica.stats.bytes_out += delivery.size
+            self.first_served = self.first_served or _id_of(partition)
             self.size += delivery.size
             left, capacity = left - count, capacity - delivery.size
             if left <= 0 or capacity <= 0 or self._limits.is_one_partition:

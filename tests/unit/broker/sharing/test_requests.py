@@ -334,6 +334,22 @@ async def test_partitions_take_turns(node: MiniNode, client: WireClient) -> None
     assert [each.partition_index for r in answers for each in r.responses[0].partitions if each.records] == [0, 1, 2]
 
 
+@pytest.mark.parametrize("between", ["an acknowledgement", "a fetch of no records"])
+@pytest.mark.parametrize(("count", "busy"), [(2, (0, 1)), (4, (0, 1))])
+async def test_turns_depend_only_on_the_records_that_were_served(node, client, between, count, busy):
+    await node.create_topic("u", count)
+    await initialize(node, "u")
+    for partition in busy * 4:
+        await produce(client, "u", batch(*TEN), partition=partition)
+    served = []
+    async with member_of(node, "a", "u") as member:
+        for _ in range(6):
+            response = await member.fetch(max_records=10)
+            served += [each.partition_index for each in response.responses[0].partitions if each.records]
+            await (member.acknowledge() if between == "an acknowledgement" else member.fetch(max_records=0))
+    assert served == [*busy] * 3
+
+
 async def test_a_member_over_its_quota_gets_its_records_and_pauses(
     node: MiniNode, client: WireClient, a: Member
 ) -> None:
