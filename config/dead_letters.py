@@ -7,6 +7,7 @@ ShareGroupDLQStateManager.validateDlqTopic.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 DEAD_LETTERS_VERSION: Final = 2
@@ -16,6 +17,8 @@ ENABLE: Final = "errors.deadletterqueue.group.enable"
 PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 HEADER_PREFIX: Final = "__dlq.errors."
+HEADERS_MISSING: Final = f"{HEADER_PREFIX}headers.missing"
+"""The name of the record header that says that the original's headers were too large for the dead letter."""
 VALUE_MISSING: Final = f"{HEADER_PREFIX}value.missing"
 """The name of the record header that explains why a dead letter lacks the original record's value.
 
@@ -37,3 +40,14 @@ def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: 
     if is_enabled is None:
         return None if may_create else f"{name!r} does not exist, and {AUTO_CREATE} is false"
     return None if is_enabled else f"topic {name} does not set {ENABLE}=true"
+
+
+_OWN_HEADERS: Final = frozenset(
+    {HEADER_PREFIX + name for name in ("topic", "partition", "offset", "group", "delivery.count", "message")}
+    | {HEADERS_MISSING, VALUE_MISSING}
+)
+
+
+def original_headers[V](headers: Iterable[tuple[str, V]]) -> list[tuple[str, V]]:
+    """Returns the headers without those that a broker adds to a dead letter."""
+    return [(name, value) for name, value in headers if name not in _OWN_HEADERS]

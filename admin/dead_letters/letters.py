@@ -32,7 +32,7 @@ from client.producer import NewRecord, Producer
 from client.range_reader import RangeReader
 from client.reader import FetchConfig
 from client.topics import NewTopic, create_replicated_topic
-from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING
+from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING, original_headers
 from protocol.constants import EARLIEST, LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, uuid_to_string
@@ -66,6 +66,11 @@ class DeadLetter(NamedTuple):
         If copying is disabled for the group, dead letters have neither a key nor a value.
         """
         return self.value_missing is None and (self.record.key is not None or self.record.value is not None)
+
+    @property
+    def has_original_headers(self) -> bool:
+        """Whether the copy has headers. Apache Kafka 4.4 and Barnabas 0.10 copy none."""
+        return bool(original_headers(self.record.headers))
 
 
 def parse_letter(group: str, partition: TopicPartition, record: Record) -> DeadLetter | None:

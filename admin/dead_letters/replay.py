@@ -20,6 +20,7 @@ from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError
 from client.groups import Listing, list_all_groups
 from client.producer import NewRecord, Producer
+from config.dead_letters import original_headers
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
@@ -33,8 +34,7 @@ CLOCK_SKEW_MS: Final = 3_600_000
 class Origin(Enum):
     ORIGINAL = "original"
     COPY = "copy"
-    """The replay uses the key and value that were copied into the dead letter. The original headers are not
-    replayed."""
+    """The replay uses the key, value and headers that were copied into the dead letter."""
     DUPLICATE = "duplicate"
     """The dead letter is a duplicate of an earlier one, and is not replayed.
 
@@ -166,7 +166,9 @@ def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None,
         is_same = (original.key, original.value) == (copy.key, copy.value)
         if is_same if letter.has_copy else original.timestamp <= copy.timestamp + CLOCK_SKEW_MS:
             return Origin.ORIGINAL, NewRecord(original.key, original.value, partition, original.headers)
-    return (Origin.COPY, NewRecord(copy.key, copy.value, partition)) if letter.has_copy else (None, None)
+    if not letter.has_copy:
+        return None, None
+    return Origin.COPY, NewRecord(copy.key, copy.value, partition, original_headers(copy.headers))
 
 
 def _chunks(letters: Iterator[DeadLetter]) -> Iterator[list[DeadLetter]]:

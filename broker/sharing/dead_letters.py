@@ -37,7 +37,7 @@ from broker.sharing.original_records import READ_BYTES, OriginalRecords
 from broker.sharing.runs import Run
 from broker.sharing.share_partition import SharePartition
 from common.log_throttle import LogThrottle
-from config.dead_letters import HEADER_PREFIX, VALUE_MISSING
+from config.dead_letters import HEADER_PREFIX, HEADERS_MISSING, VALUE_MISSING, original_headers
 from protocol.errors import ApiError, StorageError
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.builder import RecordsBuilder
@@ -188,6 +188,33 @@ def headers_of(group_id: str, topic: str, partition: int, letter: DeadLetter) ->
     return [(HEADER_PREFIX + name, str(value).encode("utf-8", "surrogateescape")) for name, value in values.items()]
 
 
+class _Content(NamedTuple):
+    key: bytes | None
+    value: bytes | None
+    headers: list[Header]
+
+
+def _fit_letter(original: Record | str | None, own_headers: list[Header], size_max: int) -> _Content:
+    """Returns a dead letter with as much of the original as fits into a batch. Its last headers say what is missing."""
+    if original is None:
+        return _Content(None, None, own_headers)
+    if isinstance(original, str):
+        return _Content(None, None, [*own_headers, (VALUE_MISSING, original.encode())])
+    copied = original_headers(original.headers)
+    all_headers = [*copied, *own_headers]
+    few_headers = [*own_headers, (HEADERS_MISSING, b"The headers are too large to copy.")] if copied else own_headers
+    no_value = VALUE_MISSING, TOO_LARGE.encode()
+    for content in (
+        _Content(original.key, original.value, all_headers),
+        _Content(original.key, original.value, few_headers),
+        _Content(original.key, None, [*all_headers, no_value]),
+        _Content(original.key, None, [*few_headers, no_value]),
+    ):
+        if HEADER_BYTES + len(encode_record(0, 0, *content)) <= size_max:
+            return content
+    return _Content(None, None, [*few_headers, no_value])
+
+
 def _build_batch(
     source: SharePartition,
     letters: Iterable[tuple[DeadLetter, Record | str | None]],
@@ -206,20 +233,13 @@ def _build_batch(
     """
     builder, missing_count, size_max = RecordsBuilder(), 0, destination.max_message_bytes
     for letter, original in letters:
-        headers = headers_of(source.key.group_id, *source.replica.topic_partition, letter)
-        key, value = (original.key, original.value) if isinstance(original, Record) else (None, None)
-        problem = original if isinstance(original, str) else None
-        if (key or value) and HEADER_BYTES + len(encode_record(0, 0, key, value, headers)) > size_max:
-            problem, value = TOO_LARGE, None
-        if problem is not None:
-            headers.append((VALUE_MISSING, problem.encode()))
-            if HEADER_BYTES + len(encode_record(0, 0, key, None, headers)) > size_max:
-                key = None
+        own_headers = headers_of(source.key.group_id, *source.replica.topic_partition, letter)
+        key, value, headers = _fit_letter(original, own_headers, size_max)
         if (
             builder.records_count
             and builder.size + len(encode_record(builder.records_count, 0, key, value, headers)) > size_max
         ):
             break
         builder.append(now_ms, key, value, headers)
-        missing_count += problem is not None
+        missing_count += headers[-1][0] == VALUE_MISSING
     return builder, missing_count

@@ -44,11 +44,12 @@ def run(options: argparse.Namespace) -> int:
         usage_error(
             options, "the range ends before it begins: give --since the earlier time, and --until the later one"
         )
-    counts: Counter[Origin | None] = Counter()
+    counts: Counter[str] = Counter()
 
     def rows(replay: Replay) -> Iterator[Row]:
         for result in replay.run():
-            counts[result.origin if result.error is None else None] += 1
+            counts["failed"] += result.error is not None
+            counts["without headers"] += _lacks_headers(result)
             yield _row(result, options.dry_run)
 
     with client_of(options) as client:
@@ -72,12 +73,16 @@ def run(options: argparse.Namespace) -> int:
                 options.yes or options.dry_run or not (sys.stdin.isatty() and sys.stderr.isatty()),
             )
         show(rows(replay), _COLUMNS, output_format(options))
-    if counts[Origin.COPY]:
-        records = pluralize(counts[Origin.COPY], "record")
-        _print(f"warning: the headers of {records} are missing, because only the copies in the dead letters are left")
-    if counts[None]:
-        _print(f"{pluralize(counts[None], 'dead letter')} cannot be replayed")
-    return FAILED if counts[None] else OK
+    if counts["without headers"]:
+        records = pluralize(counts["without headers"], "record")
+        _print(f"warning: the headers of {records} may be missing, because only copies without headers are left")
+    if counts["failed"]:
+        _print(f"{pluralize(counts['failed'], 'dead letter')} cannot be replayed")
+    return FAILED if counts["failed"] else OK
+
+
+def _lacks_headers(result: ReplayResult) -> bool:
+    return result.error is None and result.origin is Origin.COPY and not result.letter.has_original_headers
 
 
 def _row(result: ReplayResult, is_dry_run: bool) -> Row:
@@ -85,8 +90,8 @@ def _row(result: ReplayResult, is_dry_run: bool) -> Row:
     text = "would be sent" if is_dry_run else "sent"
     if error is not None:
         text = f"not sent: {error}"
-    elif origin is Origin.COPY:
-        text += " without its headers"
+    elif _lacks_headers(result):
+        text += " without headers"
     elif origin is Origin.DUPLICATE:
         text += " for an earlier letter"
     return {

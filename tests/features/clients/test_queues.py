@@ -74,12 +74,13 @@ def test_originals_are_replayed_once(run, client, monkeypatch):
 
 def test_the_copy_stands_in_for_an_original_that_is_gone(run, client):
     queue_with_dead_letters(client, "gone", "gone")
-    reject_all(client, "gone", "gone", JOBS)
+    jobs = [NewRecord(b"k0", b"v0"), *JOBS[1:]]
+    reject_all(client, "gone", "gone", jobs)
     run.text("topic trim gone --before 2 -y")
     done = run.run("group replay gone")
     assert [json.loads(line)["origin"] for line in done.out.splitlines()] == ["copy", "copy", "original"]
-    assert done.code == 0 and "the headers of 2 records are missing" in done.errors
-    assert contents(records_of(client, "gone")[1:]) == [(b"k0", b"v0", []), (b"k1", b"v1", []), *contents(JOBS[2:])]
+    assert done.code == 0 and "the headers of 1 record may be missing" in done.errors
+    assert contents(records_of(client, "gone")[1:]) == contents(jobs)
 
 
 def test_without_original_and_copy_nothing_is_sent(run, client):

@@ -14,7 +14,7 @@ from broker.sharing import original_records
 from broker.sharing.dead_letters import TOO_LARGE
 from broker.sharing.in_flight import ACCEPT, REJECT, RELEASE
 from broker.sharing.original_records import GONE
-from config.dead_letters import VALUE_MISSING
+from config.dead_letters import HEADERS_MISSING, VALUE_MISSING
 from config.definition import ConfigError
 from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import iter_batches
@@ -83,6 +83,25 @@ async def test_copies_fit_the_topic(node: MiniNode, client: WireClient) -> None:
     assert [each.value for each in letters(node)] == [*values[:2], None, b"d"]
     assert [dict(each.headers).get(VALUE_MISSING) for each in letters(node)] == [None, None, TOO_LARGE.encode(), None]
     assert node.services.sharing.counters.dead_letters_without_value == 1
+
+
+async def test_a_copy_keeps_the_headers_that_fit(node: MiniNode, client: WireClient) -> None:
+    await node.publish(COPIED)
+    await node.create_topic("dlq.t", configs=ENABLED | {"max.message.bytes": "1000"})
+    small, large = [("type", b"refund"), ("type", None)], [("trace", bytes(900))]
+    stale = [("__dlq.errors.topic", b"earlier"), (VALUE_MISSING, b"earlier")]
+    contents = [(b"a", [*small, *stale]), (b"b", large), (bytes(900), small), (bytes(900), large)]
+    records = [Record(offset, 0, b"key", value, headers) for offset, (value, headers) in enumerate(contents)]
+    await produce(client, "t", build_batch(records))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        await member.acknowledge((0, 3, REJECT))
+        await finished(node, 4)
+    found = letters(node)
+    assert [each.value for each in found] == [b"a", b"b", None, None]
+    assert found[0].headers[:3] == found[2].headers[:3] == [*small, ("__dlq.errors.topic", b"t")]
+    missing = [[name for name, _ in each.headers if name.endswith(".missing")] for each in found]
+    assert missing == [[], [HEADERS_MISSING], [VALUE_MISSING], [HEADERS_MISSING, VALUE_MISSING]]
 
 
 async def test_a_letter_says_that_its_record_is_gone(node: MiniNode, client: WireClient) -> None:
