@@ -118,7 +118,8 @@ class PatternSearches:
                 continue  # The last member that had it has left.
             topics, before = matched - unseen, group.patterns.get(text, NOT_RESOLVED).topics
             new.append(records.pattern_record(group_id, text, topics, search.metadata_offset, now_ms))
-            is_new |= topics != before
+            # A subscription to a new pattern has not bumped the epoch yet, so even an empty result must.
+            is_new |= topics != before or text not in group.patterns
             names.add(topics)
             names.remove(before)
         metadata_hash = group.hash_of(frozenset(names), self._topics)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from broker.coordinator.groups.consumer import pattern_search
 from protocol.errors import ErrorCode
 from tests.support.work import counted_lines
@@ -82,6 +84,19 @@ async def test_nothing_of_a_pattern_is_left_when_its_last_member_has_gone() -> N
     go_on(bench, first)
     assert topics(first) == {"v"}
     bench.assert_log_says_the_same()
+
+
+@pytest.mark.parametrize("pattern", ["nothing-yet-.*", "t3"])
+async def test_others_get_the_partitions_of_a_member_whose_new_pattern_has_no_topics(pattern: str) -> None:
+    bench = await started()
+    bench.hidden_topics = frozenset({"t3"})
+    staying, changing = Member(bench, "a", pattern="t"), Member(bench, "b", pattern="t")
+    go_on(bench, staying, changing)
+    assert staying.count and changing.count
+    changing.pattern = pattern
+    changing.heartbeat(is_full=True)
+    go_on(bench, staying, changing)
+    assert (staying.count, changing.count) == (3, 0)
 
 
 async def test_an_invalid_pattern_is_refused() -> None:
