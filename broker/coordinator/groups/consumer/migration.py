@@ -21,6 +21,7 @@ from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
 from broker.coordinator.groups.modern.assignments import Partitions, union
+from broker.coordinator.groups.modern.members import MemberState
 from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
@@ -60,34 +61,59 @@ def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
 def upgrade_group(
     group: ClassicGroup, new_group: Callable[[str], ConsumerGroup], topics: TopicMetadataCache
 ) -> ConsumerGroup:
-    """Returns a consumer group with the members and assignments of a classic one."""
+    """Returns a consumer group with the members and assignments of a classic one.
+
+    A cooperative member keeps reading the partitions that its last assignment has taken away, until it has handled that
+    assignment. So what it reported as owned in its last JoinGroup is pending revocation, unless it is in an assignment.
+    A partition that a client's assignor has given to several members stays with the first.
+    """
     result = new_group(group.group_id)
     result.epoch = result.assignment_epoch = group.generation_id
+    subscriptions: dict[str, ConsumerProtocolSubscription] = {}
+    owned: dict[Uuid, set[int]] = {}
+    has_overlaps = False
     for member in group.members.values():
         try:
-            subscription, assigned = _read_member(group, member, topics)
+            subscriptions[member.member_id], listed = _read_member(group, member, topics)
         except DecodeError as error:
             raise _cannot_upgrade(group, f"{member.member_id} has sent invalid consumer metadata: {error}") from error
-        result.target[member.member_id] = assigned
+        result.target[member.member_id] = _claim(listed, owned)
+        has_overlaps |= result.target[member.member_id] != listed
+    for member in group.members.values():
+        subscription, assigned = subscriptions[member.member_id], result.target[member.member_id]
+        revoking = _claim(_by_id(subscription.owned_partitions, topics), owned)
         epoch = group.generation_of(member.member_id)
         result.put(
             ConsumerMember(
                 member_id=member.member_id,
                 epoch=epoch,
                 previous_epoch=epoch,
+                state=MemberState.UNREVOKED_PARTITIONS if revoking else MemberState.STABLE,
                 instance_id=member.group_instance_id,
                 rack_id=subscription.rack_id or None,
                 client_id=member.client_id,
                 client_host=member.client_host,
                 topics=frozenset(subscription.topics),
                 assigned={topic_id: dict.fromkeys(partitions, epoch) for topic_id, partitions in assigned.items()},
+                revoking={topic_id: dict.fromkeys(partitions, epoch) for topic_id, partitions in revoking.items()},
                 rebalance_timeout_ms=member.rebalance_timeout_ms,
                 classic=ClassicMemberMetadata(member.session_timeout_ms, member.protocols),
             )
         )
-    is_current = group.state is GroupState.STABLE and _is_complete(result, topics)
+    is_current = group.state is GroupState.STABLE and not has_overlaps and _is_complete(result, topics)
     result.metadata_hash = result.hash_of(result.topics, topics) if is_current else OUTDATED_HASH
     return result
+
+
+def _claim(partitions: Partitions, owned: dict[Uuid, set[int]]) -> Partitions:
+    """Returns the partitions that are not in `owned` yet, and adds them to it."""
+    claimed = {}
+    for topic_id, of_topic in partitions.items():
+        taken = owned.setdefault(topic_id, set())
+        if free := of_topic - taken:
+            claimed[topic_id] = free
+            taken.update(free)
+    return claimed
 
 
 def _is_complete(group: ConsumerGroup, topics: TopicMetadataCache) -> bool:
@@ -237,4 +263,5 @@ def _by_id(
     topics: TopicMetadataCache,
 ) -> Partitions:
     by_name = topics.image.by_name
-    return {by_name[each.topic].id: frozenset(each.partitions) for each in listed if each.topic in by_name}
+    known = [each for each in listed if each.topic in by_name and each.partitions]
+    return union({by_name[each.topic].id: frozenset(each.partitions)} for each in known)

@@ -104,6 +104,45 @@ async def test_a_classic_group_that_has_to_stay_one(settings: dict[str, int], re
     assert await bench.list() == CLASSIC
 
 
+def assignment_of(*partitions: int) -> bytes:
+    listed = ConsumerProtocolAssignment.TopicPartition(topic="t", partitions=list(partitions))
+    return encode_versioned(ConsumerProtocolAssignment(assigned_partitions=[listed]), 1)
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+async def test_a_partition_stays_with_its_cooperative_owner_until_that_has_revoked_it(fails_over: bool) -> None:
+    bench = await started()
+    old = ClassicConsumer(bench, "t", is_cooperative=True)
+    go_on(bench, [old])
+    old.is_in = False
+    go_on(bench, [old])  # Its JoinGroup now reports all three partitions.
+    bench.shard.classic.groups[GROUP].members[old.member_id].assignment = assignment_of(0)
+    new = Member(bench, "a", "t")
+    go_on(bench, [new], rounds=2)
+    if fails_over:
+        await bench.fail_over()
+        go_on(bench, [new], rounds=2)
+    assert (old.count, new.count) == (3, 0)
+    assert not bench.commit_error({("t", 2): 1}, old.member_id, old.generation_id)
+    go_on(bench, [old, new])
+    assert sorted([old.count, new.count]) == [1, 2]
+    bench.assert_log_says_the_same()
+
+
+async def test_a_partition_in_two_assignments_gets_one_owner() -> None:
+    bench = await started()
+    old = [ClassicConsumer(bench, "t", instance_id=f"i{number}") for number in range(3)]
+    go_on(bench, old)
+    for member in old:
+        bench.shard.classic.groups[GROUP].members[member.member_id].assignment = assignment_of(0, 1, 2, 7)
+    members = [*old[:2], Member(bench, "a", "t", instance_id="i2")]
+    for member in old:
+        member.held.clear()
+    go_on(bench, members)
+    assert sorted(partition for member in members for _, partition in member.owned) == [0, 1, 2]
+    bench.assert_log_says_the_same()
+
+
 async def test_a_group_of_non_consumers_keeps_its_type() -> None:
     bench = await started()
     bench.stable(protocol_type="connect")
