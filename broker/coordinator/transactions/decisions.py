@@ -208,6 +208,9 @@ def _end_with_bump(
         is_valid = is_present
     if not is_valid:
         return ErrorCode.PRODUCER_FENCED
+    if is_retry and is_commit and state in (TransactionState.PREPARE_ABORT, TransactionState.COMPLETE_ABORT):
+        # A retry repeats its first attempt. So the coordinator has aborted the transaction, as after a timeout.
+        return ErrorCode.PRODUCER_FENCED
     if state.is_prepared:
         is_same = transaction.is_commit == is_commit
         return ErrorCode.CONCURRENT_TRANSACTIONS if is_same else ErrorCode.INVALID_TXN_STATE

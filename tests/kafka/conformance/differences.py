@@ -410,6 +410,16 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "EndTxn",
+        "aborts",
+        r"error_code$",
+        "A commit after its transaction was aborted, as by a timeout, gets PRODUCER_FENCED.",
+        "Apache Kafka 4.4.0 returns INVALID_TXN_STATE with transaction.version 2, which stops Kafka Streams "
+        "(KAFKA-20785).",
+        kafka=is_(48),
+        here=is_(90),
+    ),
+    Difference(
+        "EndTxn",
         "replaced_by_an_older_client",
         r"(error_code|producer_id|producer_epoch)$",
         "A producer of transaction.version 2 that was replaced by an older client gets PRODUCER_FENCED.",

@@ -229,14 +229,14 @@ VERSION_2 = [
     (PREPARE_ABORT, False, 5, CONCURRENT),
     (PREPARE_ABORT, True, 5, CONCURRENT),
     (PREPARE_ABORT, False, 4, CONCURRENT),
-    (PREPARE_ABORT, True, 4, INVALID),
+    (PREPARE_ABORT, True, 4, FENCED),
     (COMPLETE_COMMIT, True, 5, INVALID),
     (COMPLETE_COMMIT, False, 5, PREPARE_ABORT),
     (COMPLETE_COMMIT, True, 4, NONE),
     (COMPLETE_COMMIT, False, 4, INVALID),
     (COMPLETE_ABORT, True, 5, INVALID),
     (COMPLETE_ABORT, False, 5, PREPARE_ABORT),
-    (COMPLETE_ABORT, True, 4, INVALID),
+    (COMPLETE_ABORT, True, 4, FENCED),
     (COMPLETE_ABORT, False, 4, NONE),
     *((state, is_commit, epoch, FENCED) for state in TransactionState for is_commit in (0, 1) for epoch in (3, 6)),
 ]
@@ -305,7 +305,7 @@ def test_the_last_epoch_is_followed_by_another_producer_id(is_commit: bool) -> N
     assert (complete.producer_id, complete.previous_producer_id, complete.next_producer_id) == (NEXT_ID, ID, -1)
     assert (complete.epoch, complete.last_epoch) == (0, EPOCH_MAX - 1)
     assert end(complete, (ID, EPOCH_MAX - 1), is_commit, 2) == NONE, "a retry, later"
-    assert end(complete, (ID, EPOCH_MAX - 1), not is_commit, 2) == INVALID
+    assert end(complete, (ID, EPOCH_MAX - 1), not is_commit, 2) == (INVALID if is_commit else FENCED)
     assert end(complete, (ID, EPOCH_MAX - 2), is_commit, 2) == MAPPING
 
 
