@@ -79,11 +79,19 @@ def reply_to_read[T](reply: T, not_found: Iterable[str] = ()) -> CoordinatorResu
     """Returns the result of a read that does not wait for the shard's own pending writes.
 
     Monitoring needs answers most when a follower is down and nothing can be committed. Lists and descriptions may
-    therefore show a change that is not committed yet: no client decides by them which records it reads or writes.
+    therefore show a change that is not committed yet: no client decides by them which records it reads or writes. That
+    includes what a new coordinator has loaded, whose high watermark cannot move below `min.insync.replicas`.
 
     The reply does wait if an id in `not_found` is only being deleted, because a client might take that as final.
     """
-    return CoordinatorResult(reply, waits_for_commit_of=tuple(not_found), waits_for_loaded_state=True)
+    return CoordinatorResult(reply, waits_for_commit_of=tuple(not_found))
+
+
+def reply_with_offsets[T](reply: T) -> CoordinatorResult[T]:
+    """Returns the result of a read of offsets, which waits only until the records that the shard has loaded are
+    committed. A client that resumes from an uncommitted offset could skip records.
+    """
+    return CoordinatorResult(reply, waits_for_commit_of=(), waits_for_loaded_state=True)
 
 
 class LogProgress(Protocol):

@@ -28,7 +28,7 @@ from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbea
 from broker.coordinator.groups.share.share_groups import DescribedGroup
 from broker.coordinator.groups.share.state_changes import Calls
 from broker.coordinator.runtime.results import ResultOrFuture, map_result, resolve
-from broker.coordinator.runtime.shard import CoordinatorResult, reply_to_read
+from broker.coordinator.runtime.shard import CoordinatorResult, reply_with_offsets
 from broker.coordinator.share_state.values import Read, ReadSummary, SharePartitionKey, StateResult
 from broker.environment.time_slicing import portions
 from protocol.errors import ApiError, ErrorCode
@@ -130,7 +130,7 @@ class ShareRequests:
         def keys(shard: GroupShard) -> CoordinatorResult[list[SharePartitionKey]]:
             group = shard.share.groups.get(group_id)
             found = {} if group is None else group.tracked.only(self._shards.topics.image.by_id).initialized
-            return reply_to_read(state_changes.keys_of(group_id, found))
+            return reply_with_offsets(state_changes.keys_of(group_id, found))
 
         return await self._step(group_id, keys)
 
@@ -207,7 +207,7 @@ class ShareRequests:
             except ApiError as error:
                 return CoordinatorResult(error, waits_for_commit_of=(group_id,))
             if outcome.waits_for_loaded_state:
-                return reply_to_read(outcome.reply)
+                return reply_with_offsets(outcome.reply)
             return CoordinatorResult(outcome.reply, outcome.records, waits_for_commit_of=(group_id,))
 
         performed: ResultOrFuture[T | ApiError] = self._shards.perform(

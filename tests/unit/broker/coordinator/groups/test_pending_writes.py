@@ -70,16 +70,18 @@ async def test_a_pending_change_of_the_members_does_not_delay_the_offsets():
     assert is_parked(bench.fetch(require_stable=True))
 
 
-async def test_readers_wait_for_what_a_new_coordinator_has_loaded():
+async def test_only_offsets_and_absence_wait_for_what_a_new_coordinator_has_loaded():
     bench = await committed_in_t()
     bench.log.is_held = True
     bench.commit({T0: 8})
     await bench.fail_over()
-    fetched, described = bench.fetch(), bench.describe(GROUP)
-    assert is_parked(fetched) and is_parked(described)
+    fetched, unknown = bench.fetch(), bench.describe("other")
+    assert is_parked(fetched) and is_parked(unknown)
+    assert now(bench.describe(GROUP))[0].error_code == ErrorCode.NONE
+    assert [group_id for group_id, *_ in await bench.list()] == [GROUP]
     bench.log.advance(PARTITION)
     await bench.run_tasks()
-    assert offsets_in(fetched) == {T0: 8} and now(described)[0].error_code == ErrorCode.NONE
+    assert offsets_in(fetched) == {T0: 8} and not is_parked(unknown)
 
 
 async def test_an_added_partition_is_not_shown_without_its_pending_start():

@@ -191,6 +191,18 @@ async def test_a_transaction_is_described_at_once_and_as_complete_only_when_that
     assert now(bench.coordinator.describe(ID)).transaction_state == "CompleteCommit"
 
 
+async def test_a_new_coordinator_lists_transactions_while_nothing_can_be_committed() -> None:
+    bench = await started()
+    who = bench.begun(A)
+    bench.log.is_held = True
+    bench.add(who, B)
+    await bench.fail_over()
+    listed = bench.coordinator.list_transactions(ListFilter())
+    await bench.run_tasks()
+    assert [each.transaction_state for each in now(listed).transaction_states] == ["Ongoing"]
+    assert now(bench.coordinator.describe(ID)).transaction_state == "Ongoing"
+
+
 async def test_answers_and_markers_wait_for_the_high_watermark() -> None:
     bench = await started()
     who = bench.begun(A)
