@@ -4,6 +4,9 @@ The response is sent immediately, and the connection starts no further request u
 throttle time is the longest of three delays: one from the byte rate quota, one from the request quota, and one that the
 controller sets for a forwarded request. Requests between nodes are exempt.
 
+A Produce request that waits for a sync or for followers is charged before it waits. Otherwise the connection would
+start many more requests meanwhile, far beyond the quota.
+
 The request quota limits the time that the event loop spends on a client's requests, so 100 % is one fully busy loop. A
 request is timed until its response is ready. Waiting and sending do not count. Decoding time is included, unless the
 decoding is spread over several loop iterations (see `LONG_REQUEST_BYTES` in dispatch.py).
@@ -48,6 +51,8 @@ class Charges(msgspec.Struct, eq=False):
     is_exempt: bool
     is_charged: bool = False
     _spent_s: float = 0.0
+    _throttled_until_s: float | None = None
+    """When the throttling for the produced bytes ends; None until they are charged."""
 
     @property
     def spent_percent(self) -> float:
@@ -132,8 +137,18 @@ class Charges(msgspec.Struct, eq=False):
         self._quotas.record_exempt(self.spent_percent)
         return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
 
+    def charge_before_wait(self) -> int:
+        """Charges the bytes of a Produce request whose response is delayed, and returns the throttle time in ms."""
+        return self._charge_produce() if self.produced_bytes and not self.is_exempt else 0
+
     def _charge_produce(self) -> int:
-        return self._quotas.produce.record(*self.client, self.produced_bytes)
+        """Charges the produced bytes once, and returns what is left of their throttle time in ms."""
+        now_s = self._monotonic()
+        if self._throttled_until_s is not None:
+            return max(round((self._throttled_until_s - now_s) * 1000), 0)
+        throttle_ms = self._quotas.produce.record(*self.client, self.produced_bytes)
+        self._throttled_until_s = now_s + throttle_ms / 1000
+        return throttle_ms
 
     def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
         """Returns the longest throttle time among `pauses`, which are (quota, time in ms) pairs.

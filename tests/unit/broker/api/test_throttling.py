@@ -74,6 +74,20 @@ async def test_throttling_delays_requests_that_were_already_sent(node: MiniNode,
     assert time.monotonic() - begun_s >= pauses[1] / 1000 - 0.01
 
 
+@pytest.mark.parametrize("acks", [1, -1])
+async def test_a_write_that_waits_for_its_sync_is_charged_once_and_before_the_next_starts(
+    node: MiniNode, client: WireClient, acks: int
+) -> None:
+    await node.create_topic("synced", configs={"flush.messages": "1"})
+    request = produce_request({("synced", 0): batch(bytes(2000))}, acks=acks)
+    await client.ask(request, 9, ProduceResponse)
+    await limit(node, "producer_byte_rate", 1)
+    for _ in range(5):
+        client.send(request, 9)
+    assert 1_000_000 < (await client.receive(ProduceResponse, 9)).throttle_time_ms < 3_000_000
+    assert node.replicas.replica("synced", 0).log.log_end_offset == 2
+
+
 async def test_a_producer_with_acks_0_is_throttled_too(node: MiniNode, client: WireClient) -> None:
     await limit(node, "producer_byte_rate", 100_000)
     client.send(produce_request({("t", 0): batch(bytes(130_000))}, acks=0), 9)
