@@ -220,10 +220,12 @@ def _snappy_size(chunk: memoryview) -> int:
 
 # lz4: one frame of independent blocks; as in Kafka, trailing data is ignored and linked blocks are rejected
 
+_LZ4_BLOCK_BYTES_MAX: Final = 4 << 20
+
 
 @cache
 def _import_lz4() -> Any:
-    """Returns the `lz4` package, or None if it is not installed. Without `lz4`, the slower package cramjam is used."""
+    """Returns the `lz4` package, or None if it is not installed. Without `lz4`, the package cramjam is used."""
     try:
         import lz4.block
         import lz4.frame
@@ -249,13 +251,38 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
     return frame
 
 
-def lz4_block_decompressor() -> Callable[[bytes, int], bytes] | None:
-    """Returns lz4's function that decompresses a single block, or None if lz4 is not installed.
+def lz4_block_decompressor() -> Callable[[bytes, int], bytes]:
+    """Returns a function that decompresses a single lz4 block, up to a given size.
 
     The produce fast path calls that function from C.
     """
     lz4 = _import_lz4()
-    return None if lz4 is None else lz4.block.decompress
+    return _cramjam_block_decompressor() if lz4 is None else lz4.block.decompress
+
+
+@cache
+def _cramjam_block_decompressor() -> Callable[[Buffer, int], bytes]:
+    import mmap
+
+    import cramjam
+
+    class Output(threading.local):
+        def __init__(self) -> None:
+            # Anonymous pages cost nothing until they are written, but mapping them takes longer than a small block.
+            self.buffer = mmap.mmap(-1, _LZ4_BLOCK_BYTES_MAX, flags=mmap.MAP_PRIVATE)
+
+    output, decompress_into = Output(), cramjam.lz4.decompress_block_into
+
+    def decompress_block(block: Buffer, size_max: int) -> bytes:
+        # cramjam tries its input both with and without a size prefix. Without ours, it would accept a block that has
+        # its own, which no consumer can read. The size of an lz4 frame's blocks is never the start of a valid block.
+        buffer = output.buffer
+        try:
+            return buffer[: decompress_into(_U32_LE.pack(size_max) + block, buffer)]
+        except cramjam.DecompressionError as error:
+            raise DecodeError(f"malformed lz4 data: {error}") from None
+
+    return decompress_block
 
 
 def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
@@ -263,7 +290,7 @@ def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
     view = memoryview(data)
     end, size_max = _lz4_frame(view)
     if lz4 is None:
-        return _decompress_lz4_with_cramjam(view[:end], size_max, max_bytes)
+        return _decompress_lz4_by_block(view[:end], max_bytes)
     frame = lz4.frame.LZ4FrameDecompressor()
     try:
         output: bytes = frame.decompress(view[:end], max_length=min(size_max, max_bytes) + 1)
@@ -276,22 +303,35 @@ def _decompress_lz4(data: Buffer, max_bytes: int) -> bytes:
     return output
 
 
-def _decompress_lz4_with_cramjam(frame: memoryview, size_max: int, max_bytes: int) -> bytes:
-    import mmap
+def _decompress_lz4_by_block(frame: memoryview, max_bytes: int) -> bytes:
+    """Decompresses a frame that `_lz4_frame` has checked. cramjam's own reader takes 25 µs even for a small frame."""
+    from xxhash import xxh32_intdigest
 
-    import cramjam
-
-    # Anonymous pages cost nothing until they are written, and a frame may claim far more than it holds.
-    with mmap.mmap(-1, min(size_max, max_bytes) + 1) as output:
-        try:
-            size = cramjam.lz4.decompress_into(frame, output)
-        except cramjam.DecompressionError as error:
-            if "whole buffer" not in str(error):
-                raise DecodeError(f"malformed lz4 data: {error}") from None
-            size = len(output)
-        if size > max_bytes:
+    flags, block_bytes_max = frame[4], 1 << (2 * (frame[5] >> 4) + 8)
+    position = 15 if flags & 0x08 else 7
+    if frame[position - 1] != xxh32_intdigest(frame[4 : position - 1]) >> 8 & 0xFF:
+        raise DecodeError("malformed lz4 data: wrong header checksum")
+    decompress_block = _cramjam_block_decompressor()
+    output = bytearray()
+    while (header := _U32_LE.unpack_from(frame, position)[0]) & 0x7FFFFFFF:
+        start = position + 4
+        position = start + (header & 0x7FFFFFFF)
+        block = frame[start:position]
+        if flags & 0x10:
+            if _U32_LE.unpack_from(frame, position)[0] != xxh32_intdigest(block):
+                raise DecodeError("malformed lz4 data: wrong block checksum")
+            position += 4
+        is_stored = header & 0x80000000
+        output += block if is_stored else decompress_block(block, block_bytes_max)
+        if len(output) > max_bytes:
             raise _too_large("lz4", max_bytes)
-        return output[:size]
+    if header:
+        raise DecodeError("lz4 data ends too early")
+    if flags & 0x04 and frame[position + 4 :] != _U32_LE.pack(xxh32_intdigest(output)):
+        raise DecodeError("malformed lz4 data: wrong content checksum")
+    if flags & 0x08 and int.from_bytes(frame[6:14], "little") not in (0, len(output)):
+        raise DecodeError("malformed lz4 data: wrong content size")
+    return bytes(output)
 
 
 def with_lz4_header_checksum(data: Buffer) -> bytes:

@@ -8,6 +8,7 @@ import struct
 import zlib
 
 import cramjam
+import lz4.block
 import lz4.frame
 import pytest
 import zstandard
@@ -15,7 +16,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.errors import DecodeError
-from protocol.records.compression import CompressionType, compress, decompress, with_lz4_header_checksum
+from protocol.records.compression import (
+    CompressionType,
+    compress,
+    decompress,
+    lz4_block_decompressor,
+    with_lz4_header_checksum,
+)
 from tests.support.work import calls_of, peak_bytes_of
 
 GZIP, SNAPPY, LZ4, ZSTD = CompressionType.GZIP, CompressionType.SNAPPY, CompressionType.LZ4, CompressionType.ZSTD
@@ -226,6 +233,29 @@ class TestLz4:
         packed[6] ^= 1
         with pytest.raises(DecodeError):
             decompress(LZ4, packed)
+
+    def test_the_fast_path_gets_single_blocks_and_only_valid_ones(self) -> None:
+        decompress_block, text = lz4_block_decompressor(), b"order " * 100
+        assert decompress_block(lz4.block.compress(text, store_size=False), 65536) == text
+        for block in (lz4.block.compress(text, store_size=True), lz4.block.compress(bytes(65537), store_size=False)):
+            with pytest.raises((DecodeError, lz4.block.LZ4BlockError)):
+                decompress_block(block, 65536)
+
+    def test_a_small_frame_maps_no_memory(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        decompress(LZ4, compress(LZ4, TEXT))
+        monkeypatch.delattr("mmap.mmap")
+        assert decompress(LZ4, compress(LZ4, b"order " * 100)) == b"order " * 100
+
+    @pytest.mark.parametrize("checksum", ["content_checksum", "block_checksum"])
+    @pytest.mark.parametrize("data", [b"order " * 20, bytes(range(100))], ids=["compressed", "stored"])
+    def test_every_damaged_or_missing_byte_is_noticed(self, checksum: str, data: bytes) -> None:
+        packed = lz4.frame.compress(data, block_linked=False, **{checksum: True})
+        assert decompress(LZ4, packed) == data
+        for place in range(len(packed)):
+            flipped = packed[:place] + bytes([packed[place] ^ 0x80]) + packed[place + 1 :]
+            for damaged in (flipped, packed[:place]):
+                with pytest.raises(DecodeError):
+                    decompress(LZ4, damaged)
 
     def test_blocks_are_limited(self) -> None:
         with pytest.raises(DecodeError):
