@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from config.dead_letters import HEADER_PREFIX, original_headers
 from protocol.records.batch import iter_batches
 from tests.kafka.conformance.brokers import Pair
 from tests.kafka.conformance.cases import ALL, Case, Cases
@@ -135,22 +136,26 @@ def dead_letters(b: Client, v: int) -> None:
         member.acknowledge((0, 1, REJECT), (2, 2, RELEASE), (3, 3, ACCEPT))
         member.fetch()
         member.acknowledge((2, 2, RELEASE))
-        b.note("dead letters", _records_of(b, topic_id, 3))
+        letters = _records_of(b, topic_id, 3)
+        b.note("dead letters", sorted(_describe_letter(*each) for each in letters))
+        b.note("copied headers", repr([original_headers(record.headers) for _, record in letters]))
 
 
-def _records_of(b: Client, topic_id: bytes, count: int) -> list[str]:
-    """Waits for so many records, and returns them with the attributes of their batches."""
+def _records_of(b: Client, topic_id: bytes, count: int) -> list:
+    """Waits for so many records, and returns them as (batch, record)."""
     topics = [{"topic_id": topic_id, "partitions": [{"partition": 0, "partition_max_bytes": 1 << 20}]}]
 
     def fetch():
         data = b.quietly("Fetch", 13, topics=topics)["responses"][0]["partitions"][0]["records"]
         return [(each, record) for each in iter_batches(data) for record in each.records()]
 
-    found = poll(fetch, lambda found: len(found) >= count, f"{count} record(s) arrive")
-    return sorted(
-        repr((r.headers, r.key, r.value, abs(r.timestamp / 1000 - time.time()) < 600, a.attributes, a.producer_id))
-        for a, r in found
-    )
+    return poll(fetch, lambda found: len(found) >= count, f"{count} record(s) arrive")
+
+
+def _describe_letter(batch, record) -> str:
+    own_headers = [each for each in record.headers if each[0].startswith(HEADER_PREFIX)]
+    is_recent = abs(record.timestamp / 1000 - time.time()) < 600
+    return repr((own_headers, record.key, record.value, is_recent, batch.attributes, batch.producer_id))
 
 
 @cases.parametrize()
