@@ -96,7 +96,7 @@ from protocol.metadata.log import (
     BeginTransactionRecord,
     EndTransactionRecord,
 )
-from protocol.schema import Message
+from protocol.schema import EncodeError, Message
 from raft.driver import NotLeaderError
 from raft.records import BatchTooLargeError, DataBatch
 
@@ -414,6 +414,9 @@ class Controller:
                 yield
         except BatchTooLargeError as error:
             raise ApiError(ErrorCode.POLICY_VIOLATION, f"The request asks for too much at once: {error}.") from None
+        except EncodeError as error:
+            # Nothing has changed yet, because the delta and the batch are dropped.
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"The change cannot be stored: {error}.") from None
         except Exception as error:
             # Losing the controller is better than writing a log that cannot be replayed.
             logger.critical("The controller made records that cannot be replayed.", exc_info=error)

@@ -26,6 +26,7 @@ from protocol.features import METADATA_VERSION
 from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
+from protocol.messages.create_acls import CreateAclsRequest
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeaturesResponse
@@ -263,6 +264,23 @@ async def test_an_append_that_the_quorum_refuses_ends_the_leadership() -> None:
     node.quorum.is_leader = False
     assert await node.refused(creation("t")) == ErrorCode.NOT_CONTROLLER
     assert not node.controller.is_active
+
+
+async def test_a_change_that_no_record_can_hold_is_refused_whole() -> None:
+    node = Node()
+    node.quorum.elect()
+    await node.register()
+    acls = [
+        CreateAclsRequest.AclCreation(
+            resource_type=2, resource_name=name, principal="User:a", host="*", operation=3, permission_type=3
+        )
+        for name in ("orders", "x" * 40_000)
+    ]
+    written = node.quorum.records()
+    assert await node.refused(CreateAclsRequest(creations=acls)) == ErrorCode.INVALID_REQUEST
+    assert (node.faults, node.quorum.records(), len(node.controller.image.acls.acls)) == ([], written, 0)
+    await node.ask(CreateAclsRequest(creations=acls[:1]))
+    assert len(node.controller.image.acls.acls) == 1
 
 
 async def test_levels_that_are_not_served_stop_the_node_before_it_writes() -> None:
