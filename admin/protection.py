@@ -13,12 +13,14 @@ from client.client import Client
 from client.cluster import brokers as list_brokers
 from client.configs import BROKER, TOPIC, Resource, alter_many_configs, describe_broker_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError
+from client.topics import topic_names
 from common.listing import some_of
-from config.protection import PROTECTED, describe_refusal, list_stored_keys
-from config.retention import RETENTION_KEYS
+from config.protection import PROTECTED, describe_refusal, describe_segment_list_refusal, is_tiered, list_stored_keys
+from config.retention import RETENTION_KEYS, TIERED
 from config.retention_hold import HELD, RETENTION_MS, is_held
 from protocol.errors import ErrorCode
 from protocol.extensions.protection import PROTECTED_TOPICS_PREFIX
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 
 _CLUSTER: Final = Resource(BROKER, "")
 
@@ -37,6 +39,21 @@ def refuse_protected(client: Client, names: Collection[str], action: str) -> Non
     """Raises RefusedError if one of the topics is protected, so that nobody is asked about a change that must fail."""
     if protected := sorted(list_protected(client).intersection(names)):
         raise RefusedError(ErrorCode.POLICY_VIOLATION, describe_protection(protected, action))
+    for reason in check_segment_list(client, names, action).values():
+        raise RefusedError(ErrorCode.POLICY_VIOLATION, reason)
+
+
+def check_segment_list(client: Client, names: Collection[str], action: str) -> dict[str, str]:
+    """Returns the reason for a refusal, by topic, if `names` has the list of remote segments and a topic is tiered."""
+    if REMOTE_LOG_METADATA_TOPIC not in names:
+        return {}
+    resources = [Resource(TOPIC, name) for name in topic_names(client)]
+    found = describe_configs(client, resources, keys=[TIERED], skips_deleted=True, skips_denied=True)
+    for resource, entries in found.items():
+        if is_tiered({each.name: each.value for each in entries if each.value is not None}):
+            reason = describe_segment_list_refusal(REMOTE_LOG_METADATA_TOPIC, f"it cannot be {action}", resource.name)
+            return {REMOTE_LOG_METADATA_TOPIC: reason}
+    return {}
 
 
 def describe_protection(protected: Sequence[str], action: str) -> str:
@@ -44,6 +61,10 @@ def describe_protection(protected: Sequence[str], action: str) -> str:
     first, *others = protected
     consequence = f"it cannot be {action}" + (f", and neither can {some_of(others)}" if others else "")
     return describe_refusal(first, consequence, command("topic", "unprotect", names=protected))
+
+
+def describe_protection_of(topic: str, consequence: str) -> str:
+    return describe_refusal(topic, consequence, command("topic", "unprotect", names=[topic]))
 
 
 def require_all_brokers(client: Client) -> list[int]:

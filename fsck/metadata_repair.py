@@ -29,6 +29,7 @@ from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataL
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from broker.metadata.snapshot_files import SnapshotFileWriter
 from common.listing import some_of
+from config.internal_retention import list_keeping_settings
 from config.tiered_topics import ENABLE
 from fsck.checks.directory import DirectoryReport
 from fsck.checks.findings import Finding, FindingKind
@@ -69,8 +70,7 @@ records could have allocated, so no id is assigned twice.
 """
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
-    name: {"cleanup.policy": "compact"} if topic.is_compacted else {**_KEEP_ALL, "cleanup.policy": "delete"}
-    for name, topic in INTERNAL_TOPICS.items()
+    name: list_keeping_settings(is_compacted=topic.is_compacted) for name, topic in INTERNAL_TOPICS.items()
 }
 _TIERED: Final = {**_KEEP_ALL, ENABLE: "true"}
 _PAUSED: Final = "barnabas.retention.paused"

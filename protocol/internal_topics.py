@@ -4,6 +4,7 @@ The table `INTERNAL_TOPICS` decides which of these topics:
 
 - are skipped by name patterns such as `*`;
 - may use the disk reserve;
+- need `--force` for a setting that can lose their entries;
 - have their replicas checked by `doctor`;
 - are listed in the manual.
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from admin.effects.deletions import Cause, Deletions, Loss, Rule, count_deletions
 from admin.effects.logs import LogReader
 from admin.effects.readers import TIMEOUT_S, Readers, find_readers
-from admin.protection import describe_protection, list_protected
+from admin.protection import check_segment_list, describe_protection, list_protected
 from client.advice import command
 from client.client import Client
 from client.cluster import has_cluster_permission
@@ -23,6 +23,7 @@ from config.retention import COMPACT, POLICY, parse_policies
 from protocol.acls import Operation
 from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
+from protocol.internal_topics import INTERNAL_TOPICS
 
 TRIM_REJECTED: Final = (
     "The broker refused to trim the topic. It does so if the topic is compacted, protected or an unfinished copy, if "
@@ -91,9 +92,11 @@ class Trim(NamedTuple):
 
 def plan_trim(client: Client, partitions: Collection[TopicPartition]) -> Trim:
     """Reads the partitions' offsets. Raises ClientError if one has no leader, since it could not be trimmed."""
-    settings = _read_settings(client, {each.topic for each in partitions})
+    topics = {each.topic for each in partitions}
+    settings = _read_settings(client, topics)
     refused = {topic: reason for topic, values in settings.items() if (reason := _find_obstacle(topic, values))}
-    protected = list_protected(client) & {each.topic for each in partitions}
+    refused |= check_segment_list(client, topics, "trimmed or emptied")
+    protected = list_protected(client) & topics
     refused |= {topic: describe_protection([topic], "trimmed or emptied") for topic in protected}
     starts, ends = (
         {key: each.offset for key, each in list_offsets(client, dict.fromkeys(partitions, place)).items()}
@@ -121,13 +124,15 @@ def predict_trim(
 def _find_obstacle(topic: str, values: Mapping[str, str | None]) -> str | None:
     if values.get(SOURCE_KEY):
         return f"An unfinished copy cannot be trimmed. Finish it first with `{command('migrate', 'topics')}`."
-    if parse_policies(values.get(POLICY)) == {COMPACT}:
-        allow = command("config", "set", "topic", names=[topic, f"{POLICY}=compact,delete"])
-        return (
-            "A compacted topic cannot be trimmed or emptied. Delete single keys with tombstones, or allow trimming, "
-            f"which also turns on the topic's retention:\n  {allow}"
-        )
-    return None
+    if parse_policies(values.get(POLICY)) != {COMPACT}:
+        return None
+    if internal := INTERNAL_TOPICS.get(topic):
+        return f"The internal topic of {internal.users} cannot be trimmed or emptied. {internal.loss}"
+    allow = command("config", "set", "topic", names=[topic, f"{POLICY}=compact,delete"])
+    return (
+        "A compacted topic cannot be trimmed or emptied. Delete single keys with tombstones, or allow trimming, "
+        f"which also turns on the topic's retention:\n  {allow}"
+    )
 
 
 def _read_settings(client: Client, topics: Collection[str]) -> dict[str, dict[str, str | None]]:

@@ -204,9 +204,10 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 def _refuse_protection(entries: Iterable[Any], stored: Mapping[str, str], requester: Requester) -> ApiError | None:
     """Requires Alter on the cluster from a request that sets or removes a topic's protection.
 
-    An unchanged value is skipped, because tools resend unchanged settings.
+    Tools resend unchanged settings, and reset those that they do not know. Neither changes the protection.
     """
-    is_changed = any(each.name == PROTECTED and each.value != stored.get(PROTECTED) for each in entries)
+    assigned = [each for each in entries if getattr(each, "config_operation", None) != ConfigOperation.DELETE]
+    is_changed = any(each.name == PROTECTED and each.value != stored.get(PROTECTED) for each in assigned)
     if not is_changed or requester.authorize(Operation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME):
         return None
     return ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, f"Changing {PROTECTED} needs Alter on the cluster.")

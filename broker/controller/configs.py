@@ -16,7 +16,7 @@ from enum import IntEnum
 from broker.controller.copies import check_condition, require_copy, without_migration
 from broker.controller.eligibility import add_min_isr_changes
 from broker.controller.event_queue import Steps
-from broker.controller.protection import check_settings, list_kept_keys
+from broker.controller.protection import check_settings, skip_kept_resets
 from broker.controller.view import (
     NO_ERROR,
     ControllerResult,
@@ -30,7 +30,7 @@ from broker.metadata.image import ConfigResource, ConfigResourceType
 from broker.metadata.image_records import VersionedRecord
 from config.apply_messages import HISTORY_KEY
 from config.migration import SOURCE_KEY
-from config.protection import PROTECTED
+from config.protection import PROTECTED, list_kept_keys
 from config.restore_keys import RESTORE_KEYS
 from protocol.codec_runtime import STRING_BYTES_MAX
 from protocol.errors import ApiError, ErrorCode
@@ -118,10 +118,12 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
     """Returns the metadata records that apply IncrementalAlterConfigs operations to an existing resource, such as a
     topic."""
     current = view.image.configs.of(resource)
-    new_values = {
+    new_values: Mapping[str, str | None] = {
         key: operate(view.rules, resource.type, key, operation, value, _find_list(view, resource, key, operation))
         for key, (operation, value) in operations.items()
     }
+    if resource.type == ConfigResourceType.TOPIC:
+        new_values = skip_kept_resets(resource.name, current, new_values)
     records = _change_records(view, resource, current, new_values)
     _check_exists(view, resource)
     return records

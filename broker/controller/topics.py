@@ -41,7 +41,7 @@ from config.dynamic import READ_ONLY_TOPIC_KEYS
 from config.restore_keys import READ_ONLY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, Uuid
-from protocol.internal_topics import FIXED_SIZE_TOPICS, INTERNAL_TOPICS
+from protocol.internal_topics import FIXED_SIZE_TOPICS, INTERNAL_TOPICS, SCHEMAS_TOPIC
 from protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
@@ -479,6 +479,11 @@ def _create_partitions(
             ErrorCode.INVALID_PARTITIONS,
             f"The internal topic {topic.name} must keep its {present} partition(s): that number decides which "
             f"partition has each record, so {INTERNAL_TOPICS[topic.name].users} would no longer find theirs.",
+        )
+    if topic.name == SCHEMAS_TOPIC:
+        raise ApiError(
+            ErrorCode.INVALID_PARTITIONS,
+            f"The internal topic {topic.name} cannot get more partitions: a schema registry needs exactly one.",
         )
     if request.assignments is not None and len(request.assignments) != added:
         raise ApiError(

@@ -18,6 +18,7 @@ import msgspec
 
 from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import BrokerRegistration, ControllerRegistration
+from config.protection import is_tiered
 from protocol.features import (
     DISABLED,
     ELIGIBLE_LEADER_REPLICAS_VERSION,
@@ -182,6 +183,13 @@ class ConfigsImage(msgspec.Struct, frozen=True):
 
     def of_cluster(self) -> Mapping[str, str]:
         return self.of(CLUSTER_DEFAULT)
+
+    def find_tiered_topic(self) -> str | None:
+        """Returns the name of any tiered topic. This may read the settings of all topics."""
+        for resource, settings in self.resources.items():
+            if resource.type == ConfigResourceType.TOPIC and is_tiered(settings):
+                return resource.name
+        return None
 
 
 USER, CLIENT_ID, IP = "user", "client-id", "ip"

@@ -13,7 +13,7 @@ from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, desc
 from client.name_matching import is_pattern, match_names, unknown_name_error
 from commands.arguments import add_action, add_actions, add_names, add_yes, client_of, output_format
 from commands.client.attempts import Attempts
-from commands.client.deletions import add_dry_run
+from commands.client.deletions import add_dry_run, add_force
 from commands.client.names import names_in
 from commands.client.settings import ENTRY_COLUMNS, entry_rows, key_value
 from commands.terminal.rows import Column, Row, show, warn
@@ -57,6 +57,8 @@ def add(parser: argparse.ArgumentParser) -> None:
                 each.add_argument("--any-key", action="store_true", help="allow a key that Apache Kafka does not have")
                 add_yes(each)
                 add_dry_run(each)
+                if kind == "topic":
+                    add_force(each)
 
 
 def _run_get(options: argparse.Namespace) -> int:

@@ -19,6 +19,10 @@ def add_dry_run(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only show which records this would delete")
 
 
+def add_force(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--force", action="store_true", help="allow a setting by which an internal topic loses data")
+
+
 def review_deletions(
     client: Client, options: argparse.Namespace, predict: Callable[[], Deletions], question: str
 ) -> bool:

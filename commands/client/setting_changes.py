@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from admin.effects.settings import predict_settings, select_deleting
 from admin.ineffective_settings import find_ineffective_changes
+from admin.setting_guards import find_refusals
 from admin.settings import config_error_hints
 from admin.topic_changes import check_compaction
 from client.client import Client
-from client.configs import Resource, alter_many_configs
+from client.configs import TOPIC, Resource, alter_many_configs
+from client.errors import RefusedError
 from commands.client.attempts import Attempts
 from commands.client.deletions import review_deletions
 from commands.terminal.questions import describe_names
 from commands.terminal.rows import warn
-from config.retention import DELETE, POLICY, RETENTION_BYTES, RETENTION_MS
-from protocol.internal_topics import INTERNAL_TOPICS
 
 
 def change_settings(
@@ -32,13 +32,19 @@ def change_settings(
     Returns the resources that were changed, or that would be in a dry run. The others are reported to `attempts`.
     """
 
-    def alter(chosen: Sequence[Resource], *, validate_only: bool) -> list[Resource]:
-        errors = alter_many_configs(client, dict.fromkeys(chosen, values), validate_only=validate_only)
+    def drop_refused(chosen: Sequence[Resource], errors: Mapping[Resource, RefusedError]) -> list[Resource]:
         for resource in filter(errors.__contains__, chosen):
             with attempts.attempt(resource.name or kind), config_error_hints(kind, values):
                 raise errors[resource]
         return [each for each in chosen if each not in errors]
 
+    def alter(chosen: Sequence[Resource], *, validate_only: bool) -> list[Resource]:
+        errors = alter_many_configs(client, dict.fromkeys(chosen, values), validate_only=validate_only)
+        return drop_refused(chosen, errors)
+
+    if kind == "topic":
+        refusals = find_refusals(client, [each.name for each in resources], values, is_forced=options.force)
+        resources = drop_refused(resources, {Resource(TOPIC, name): error for name, error in refusals.items()})
     # Nobody should be asked about a change that the cluster then rejects.
     if options.dry_run or (not options.yes and select_deleting(dict.fromkeys(resources, values))):
         resources = alter(resources, validate_only=True)
@@ -51,19 +57,9 @@ def change_settings(
     if kind == "topic":
         for name, warning in check_compaction(client, names, settings).items():
             problems[name].append(warning)
-        warn(*_describe_internal_topics(names, settings))
     question = f"Change the settings of {'the cluster' if kind == 'cluster' else describe_names(names, kind)}?"
     changes = dict.fromkeys(resources, values)
     if review_deletions(client, options, lambda: predict_settings(client, changes), question):
         resources = alter(resources, validate_only=False)
     warn(*(problem for each in resources for problem in problems[each.name]))
     return list(resources)
-
-
-def _describe_internal_topics(names: Sequence[str], settings: Mapping[str, str]) -> Iterator[str]:
-    for name in filter(INTERNAL_TOPICS.__contains__, names):
-        topic = INTERNAL_TOPICS[name]
-        for key, value in settings.items():
-            is_limit = key in (RETENTION_MS, RETENTION_BYTES) and value.strip() != "-1"
-            if is_limit or (key == POLICY and DELETE in value):
-                yield f"{name} is the internal topic of {topic.users}, and {key} may delete its records. {topic.loss}"

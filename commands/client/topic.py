@@ -23,7 +23,7 @@ from client.topics import (
 )
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
-from commands.client.deletions import add_dry_run, show_dry_run
+from commands.client.deletions import add_dry_run, add_force, show_dry_run
 from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.rows import Column, Row, show, show_details, warn
 from common.exits import OK
@@ -65,6 +65,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     add_settings(alter)
     alter.add_argument("--unset", metavar="KEY", action="append", default=[], help="reset to the default")
     alter.add_argument("-p", "--partitions", type=int, metavar="N", help="the new number of partitions")
+    add_force(alter)
 
     delete = add_action(actions, "delete", _run_delete, "delete topics with all their records", asks=True)
     add_names(delete, "topic", _NAMES, count="+")

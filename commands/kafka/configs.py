@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from client.client import Client
@@ -67,7 +67,7 @@ OPTIONS: Final = Options(
         Option("client-defaults", "select the default quotas for client ids"),
         Option("ip", "select an IP address's quotas", ValueMode.TEXT, "ADDRESS"),
         Option("ip-defaults", "select the default quotas for IP addresses"),
-        Option("force", "ignored, because there are no prompts"),
+        Option("force", "allow a setting by which an internal topic loses data"),
     ),
 )
 
@@ -247,6 +247,8 @@ def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: 
     elif kind in _WITH_QUOTAS:
         quota_configs.alter(client, kinds, names, added, deleted)
     else:
+        if kind == "topics":
+            _check_topic(client, name, {**added, **dict.fromkeys(deleted)}, is_forced=options.has("force"))
         alter_configs(client, Resource(_KINDS[kind].resource_type, name), added, deleted)
     if kind == "groups":
         from admin.ineffective_settings import check_group_settings
@@ -257,6 +259,13 @@ def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: 
         print(f"Completed updating default config for {kind} in the cluster.")
     else:
         print(f"Completed updating config for {kind[:-1]} {escape(name)}.")
+
+
+def _check_topic(client: Client, name: str, values: Mapping[str, str | None], *, is_forced: bool) -> None:
+    from admin.setting_guards import find_refusals  # which listing settings does not need
+
+    for error in find_refusals(client, [name], values, is_forced=is_forced).values():
+        raise error
 
 
 def listed_keys(text: str) -> list[str]:

@@ -18,10 +18,12 @@ from admin.diagnosis.findings.tiering import advise_store_repair
 from admin.diagnosis.remedy import Advice, Command, advise, join_steps, prefix_advice
 from admin.diagnosis.snapshot import Snapshot
 from client.advice import shell_quote
+from config.internal_retention import list_keeping_settings
 from config.retention import DELETING_KEYS
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.ids import TopicPartition
+from protocol.internal_topics import INTERNAL_TOPICS
 
 
 class Case(NamedTuple):
@@ -62,6 +64,11 @@ def _unset_setting(case: Case) -> Advice:
     if kind == "topic" and names[-1] == "log.cleanup.policy":
         own_policy = case.change("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
         return advise("check the topic's retention, and give it a policy of its own", own_policy)
+    if kind == "topic" and (internal := INTERNAL_TOPICS.get(names[0])):
+        topic, key = names
+        if value := list_keeping_settings(is_compacted=internal.is_compacted).get(key):
+            keep = case.change("config", "set", kind, names=(topic, f"{key}={value}"))
+            return advise("set the value with which this internal topic keeps its records", keep)
     unset = case.change("config", "unset", kind, names=tuple(names))
     is_deleting = kind == "topic" and names[-1] in DELETING_KEYS
     return advise("set a valid value, or remove it", unset._replace(deletes_from=names[0]) if is_deleting else unset)
@@ -155,7 +162,7 @@ def _repair_segment(case: Case) -> Advice:
         remedy = "start the other replicas, and free disk space if that is the cause: the repair then continues."
     repair = case.suggest_repair("--only-replica")
     steps = [remedy, _read_from_backup(case), advise(f"To accept the loss, stop broker {case.broker}, and run", repair)]
-    if blockage.trim_offset is not None:
+    if blockage.trim_offset is not None and case.subject.rpartition("-")[0] not in INTERNAL_TOPICS:
         trim = _trim(case._replace(subject=f"{case.subject}@{blockage.trim_offset}"))
         steps.append(advise("Or, without stopping it, discard all earlier records too", trim))
     return join_steps(*steps)

@@ -3,7 +3,7 @@
 Offset -1 means the high watermark. The response is sent once this broker has written the new start offset to disk, and
 every other live replica has adopted that offset. If that takes too long, the partition gets REQUEST_TIMED_OUT. The next
 retention run deletes the segments below the new start offset. Internal, protected and compact-only topics are
-rejected.
+rejected, and so is the list of remote segments while a topic is tiered.
 
 Counterpart: ReplicaManager.deleteRecords, Partition.deleteRecordsOnLeader, DelayedDeleteRecords. Kafka may respond up
 to a minute before it writes the new start offset to its checkpoint file.
@@ -24,6 +24,7 @@ from broker.security.audit import change, join_offsets
 from config.protection import PROTECTED
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from protocol.topic_names import is_internal
 
@@ -95,6 +96,8 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
     if is_internal(topic):
         raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     if context.node.config.barnabas_read_only or PROTECTED in image.configs.of_topic(topic):
+        raise ApiError(ErrorCode.POLICY_VIOLATION)
+    if topic == REMOTE_LOG_METADATA_TOPIC and image.configs.find_tiered_topic() is not None:
         raise ApiError(ErrorCode.POLICY_VIOLATION)
     replica = context.node.replicas.replica(topic, partition)
     if replica.settings.rules.is_unfinished_copy:

@@ -277,9 +277,9 @@ GUARDS = [
     (
         ["broker/controller/test_protection.py"],
         [
-            *_of("broker.controller.protection", "check_deletion", "list_kept_keys", "check_settings"),
+            *_of("broker.controller.protection", "check_deletion", "skip_kept_resets", "check_settings"),
             *_of("broker.controller.protection", "_choose_stored_value", "_check_protected", "_check_newly_protected"),
-            *_of("config.protection", "list_stored_keys", "find_forbidden_changes"),
+            *_of("config.protection", "list_stored_keys", "list_kept_keys", "find_forbidden_changes"),
         ],
     ),
 ]

@@ -2,7 +2,11 @@
 
 import pytest
 
+from client.addresses import parse_addresses
+from client.client import Client
+from client.producer import NewRecord, Producer
 from config.protection import PROTECTED
+from protocol.internal_topics import MIGRATIONS_TOPIC
 from tests.features.console.test_changes import create
 from tests.features.protect.test_clients import WEEK
 from tests.support.asgi import ask
@@ -22,6 +26,20 @@ def test_a_protected_topic_is_marked_and_refused_before_any_question(served):
         answer = ask(served.app, f"/topics/ledger/{form}")
         assert answer.status == 400 and "topic unprotect ledger" in answer.text, form
         assert 'name="confirmation"' not in answer.text
+
+
+@pytest.mark.parametrize("served", ["barnabas"], indirect=True)
+def test_an_internal_topic_is_not_made_to_expire(served):
+    create(served, MIGRATIONS_TOPIC, settings="cleanup.policy=compact")
+    run, base = Commands(served.bootstrap), f"/topics/{MIGRATIONS_TOPIC}"
+    with Client(parse_addresses(served.bootstrap)) as client:
+        Producer().write(client, MIGRATIONS_TOPIC, [NewRecord(b"key", b"value", 0)])
+    for form in ("setting?key=cleanup.policy&value=compact,delete", "setting?key=cleanup.policy&unset=1"):
+        answer = ask(served.app, f"{base}/{form}")
+        assert answer.status == 400 and "--force" in answer.text and 'name="confirmation"' not in answer.text
+    page = ask(served.app, f"{base}/empty").text
+    assert "cannot be trimmed or emptied" in page and "compact,delete" not in page
+    run.text(f"topic delete {MIGRATIONS_TOPIC} -y")
 
 
 @pytest.mark.long

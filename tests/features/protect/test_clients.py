@@ -74,9 +74,13 @@ def test_the_commands_refuse_before_they_ask(proxy, run, topic):
         f"config set topic {topic} retention.ms=1",
         f"config set topic {topic} cleanup.policy=compact",
         f"config unset topic {topic} {PROTECTED}",
+        f"config unset topic {topic} retention.ms segment.ms -y --force",
+        f"topic alter {topic} --unset retention.bytes -c segment.ms=600000 -y",
     ):
         errors = run.refusal(line)
         assert f"topic unprotect {topic}" in errors and "--yes" not in errors, line
+    mixed = run.run(f"kafka-configs --alter --topic {topic} --delete-config retention.ms,segment.ms")
+    assert mixed.code == 1 and f"topic unprotect {topic}" in mixed.errors
     assert [key for key, each in describe(proxy.bootstrap, topic).items() if each.read_only] == [PROTECTED]
 
 

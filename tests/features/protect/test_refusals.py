@@ -94,6 +94,7 @@ def test_it_needs_alter_on_the_cluster():
         with pytest.raises(RefusedError, match="No right to alter cluster"):
             create_topic(client, NewTopic("new", configs=settings))
         alter_configs(client, Resource(TOPIC, "safe"), {**settings, "retention.ms": "-1"})
+        alter_configs(client, Resource(TOPIC, "safe"), {"segment.ms": "600000"}, [PROTECTED])
         assert list_protected(client) == {"safe"}
 
     async def test():

@@ -13,7 +13,7 @@ from client.advice import advising_for, advising_viewer, command
 from commands.connecting.caller import COMPOSE_SERVICE, detect_caller
 from commands.connecting.target import Target
 from config.migration import SOURCE_KEY
-from protocol.extensions.safeguards import Reason, Safeguard
+from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from tests.unit.admin.diagnosis.healthy import GB, broker, healthy, probe, topic
 from tests.unit.admin.diagnosis.test_findings import BROKEN
@@ -214,6 +214,21 @@ def test_a_remedy_that_deletes_from_a_protected_topic_begins_with_unprotect(reas
     snapshot.protected_topics = ["orders"]
     [problem] = list_problems(snapshot)
     assert list_commands(problem) == ["barnabas topic unprotect orders -b kafka-1:9092", *list_commands(plain)]
+
+
+def test_no_remedy_lets_an_internal_topic_lose_its_entries():
+    def advise_on(reason, subject, **more):
+        snapshot = healthy()
+        snapshot.brokers[0].safeguards = [Safeguard(reason=reason, subject=subject, detail="", **more)]
+        [problem] = list_problems(snapshot)
+        return "\n".join(list_commands(problem))
+
+    assert "set topic _schemas cleanup.policy=compact " in advise_on(
+        Reason.SETTING_UNUSABLE, "topic _schemas cleanup.policy"
+    )
+    blockage = Blockage(trim_offset=7)
+    assert "trim" in advise_on(Reason.SEGMENT_DAMAGED, "orders-0", blockage=blockage)
+    assert "trim" not in advise_on(Reason.SEGMENT_DAMAGED, "__remote_log_metadata-0", blockage=blockage)
 
 
 def test_no_shorter_retention_is_offered_while_retention_is_paused():

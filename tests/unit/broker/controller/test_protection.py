@@ -11,6 +11,7 @@ from config.migration import SOURCE_KEY
 from config.protection import PROTECTED
 from protocol.errors import ErrorCode
 from protocol.extensions.protection import PROTECTION_FEATURE
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.delete_topics import DeleteTopicsRequest
 from protocol.metadata.brokers import RegisterBrokerRecord
@@ -85,6 +86,8 @@ def setting(values):
         (PLAIN, [("unclean.leader.election.enable", SET, "true")]),
         (PLAIN, [("remote.log.delete.on.disable", SET, "true")]),
         (PLAIN, [(PROTECTED, DELETE, None)]),
+        (PLAIN, [(PROTECTED, DELETE, None), ("retention.ms", DELETE, None)]),
+        (PLAIN, [(PROTECTED, DELETE, None), ("retention.ms", SET, "999")]),
         (PLAIN, [(PROTECTED, SET, "false"), ("retention.ms", SET, "1")]),
         (PLAIN, [(SOURCE_KEY, SET, "{}"), ("flush.ms", SET, "1")]),
         (COMPACTED, [("cleanup.policy", APPEND, "delete")]),
@@ -117,6 +120,22 @@ def test_other_changes_are_stored(config, change, value):
     assert alter(view_with(config), change) == {**config, change[0]: value}
 
 
+@pytest.mark.parametrize("config", [PLAIN, COMPACTED])
+def test_resets_of_the_stored_keys_are_skipped_and_the_rest_applies(config):
+    view = view_with({**config, "flush.ms": "5"})
+    resets = [(key, DELETE, None) for key in config if key != "retention.ms"]
+    assert alter(view, *resets, ("flush.ms", DELETE, None)) == config
+    assert alter(view, *resets, ("retention.ms", SET, "-1")) == {**config, "flush.ms": "5", "retention.ms": "-1"}
+    assert alter(view_with(STORED), *((key, DELETE, None) for key in PLAIN)) == {}
+
+
+def test_a_skipped_reset_is_not_validated():
+    year = {**TIERED, "retention.ms": "31536000000"}
+    longer_than_the_default = {"local.retention.ms": "30000000000"}
+    changes = [("retention.ms", DELETE, None), *setting(longer_than_the_default)]
+    assert alter(view_with(year), *changes) == year | longer_than_the_default
+
+
 def test_false_removes_only_the_protection():
     assert alter(view_with(PLAIN), (PROTECTED, SET, "false")) == STORED
     assert alter(view_with(PLAIN, broker_record(3)), (PROTECTED, SET, "false")) == STORED
@@ -125,6 +144,7 @@ def test_false_removes_only_the_protection():
 
 def test_a_protection_whose_retention_an_older_controller_has_removed_can_still_end():
     assert alter(view_with({PROTECTED: "true"}), (PROTECTED, SET, "false")) == {}
+    assert alter(view_with({PROTECTED: "true"}), ("retention.ms", DELETE, None)) == {PROTECTED: "true"}
 
 
 def test_an_unchanged_protection_is_written_again_for_nodes_that_have_dropped_it():
@@ -189,3 +209,42 @@ def test_topics_that_the_cluster_itself_trims_cannot_be_protected():
     assert "unfinished copy" in alter(view_with({SOURCE_KEY: "{}"}), *setting(PLAIN))
     name = "__share_group_state"
     assert "internal topic" in alter(view_with({}, name=name), *setting(PLAIN), name=name)
+
+
+SEGMENT_LIST = REMOTE_LOG_METADATA_TOPIC
+KEEP_ALL = {**STORED, "retention.ms": "-1"}
+
+
+def view_with_segment_list(is_tiered):
+    tiering = config_record(TOPIC, "events", "remote.storage.enable", is_tiered)
+    return view_with(KEEP_ALL, *topic_records("events", 2, [partition_record([2])]), tiering, name=SEGMENT_LIST)
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        lambda view: delete_topics(view, DeleteTopicsRequest(topic_names=[SEGMENT_LIST]), 6),
+        lambda view: alter_configs(view, replacing(TOPIC, SEGMENT_LIST)),
+        lambda view: incremental_alter_configs(
+            view, altering(alteration(TOPIC, SEGMENT_LIST, ("retention.bytes", SET, "1")))
+        ),
+    ],
+)
+def test_the_list_of_remote_segments_is_protected_only_while_a_topic_is_tiered(start):
+    for is_tiered in ("true", " TRUE", "unreadable"):
+        view = view_with_segment_list(is_tiered)
+        assert "such as 'events'" in outcome_of(view, start(view), SEGMENT_LIST)
+    view = view_with_segment_list("False ")
+    assert isinstance(outcome_of(view, start(view), SEGMENT_LIST), dict)
+
+
+def test_the_list_of_remote_segments_takes_other_settings_and_can_be_created_with_a_retention():
+    wanted = {**KEEP_ALL, "segment.ms": "7"}
+    assert alter(view_with_segment_list("true"), *setting(wanted), name=SEGMENT_LIST) == wanted
+    view = view_with({"remote.storage.enable": "true"})
+    configs = [CreateTopicsRequest.CreatableTopicConfig(name="retention.ms", value="1000")]
+    topic = CreateTopicsRequest.CreatableTopic(
+        name=SEGMENT_LIST, num_partitions=1, replication_factor=1, configs=configs
+    )
+    steps = create_topics(view, CreateTopicsRequest(topics=[topic]), SeededRandom(), 7)
+    assert outcome_of(view, steps, SEGMENT_LIST) == {"retention.ms": "1000"}

@@ -308,7 +308,7 @@ def test_partitions_are_added_at_the_end_with_the_topics_replication_factor() ->
 
 
 @pytest.mark.parametrize(
-    "name", ["__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"]
+    "name", ["__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata", "_schemas"]
 )
 def test_an_internal_topic_gets_no_partitions_that_would_hide_its_records(name: str) -> None:
     view = view_of(*cluster(1), *topic_records(name, 1, [partition_record([1])]))

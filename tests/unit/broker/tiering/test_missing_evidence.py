@@ -28,6 +28,11 @@ BROKER_RESOURCE = 4
 MAX_TIMESTAMP = -3
 
 
+def without_protection():
+    """The controllers of Apache Kafka and of earlier releases do not protect the list of remote segments."""
+    return patch("broker.controller.protection._refuse_while_tiered")
+
+
 async def restart(cluster, files):
     await cluster.stop(*cluster.machines)
     for path, data in files.items():
@@ -108,7 +113,8 @@ async def test_a_lost_checkpoint_of_the_start_is_no_gap(cluster):
 async def test_lost_remote_metadata_never_raises_the_start(cluster):
     await cluster.create()
     await cluster.write_remote(2)
-    await requests.delete(await cluster.connect(cluster.machines[0]), REMOTE_LOG_METADATA_TOPIC)
+    with without_protection():
+        await requests.delete(await cluster.connect(cluster.machines[0]), REMOTE_LOG_METADATA_TOPIC)
     await cluster.until(cluster.safeguards)
     assert cluster.safeguards() == [("remote-segments-missing", f"{TOPIC}-0@6")]
     assert (await cluster.list_offset(-2), cluster.stored_offsets()) == (0, [0, 3])
@@ -294,7 +300,8 @@ async def test_the_index_of_another_segment_skips_no_records(cluster):
 async def test_a_search_by_time_does_not_skip_a_gap(cluster):
     await cluster.create({"retention.ms": "-1"})
     await cluster.write_remote(2, range(100, 120))
-    await requests.delete(await cluster.connect(cluster.machines[0]), REMOTE_LOG_METADATA_TOPIC)
+    with without_protection():
+        await requests.delete(await cluster.connect(cluster.machines[0]), REMOTE_LOG_METADATA_TOPIC)
     await cluster.until(cluster.safeguards)
     await cluster.write_remote(1, range(100, 120))
     for timestamp in (101, 107, 109, MAX_TIMESTAMP):
@@ -407,6 +414,7 @@ async def test_a_failed_read_is_reported_until_it_succeeds_or_a_minute_has_passe
 async def test_copying_continues_if_the_list_of_segments_is_set_to_compact(cluster):
     await cluster.create()
     await cluster.write_remote(1)
-    assert await cluster.configure({"cleanup.policy": "compact"}, name=REMOTE_LOG_METADATA_TOPIC) == ErrorCode.NONE
+    with without_protection():
+        assert await cluster.configure({"cleanup.policy": "compact"}, name=REMOTE_LOG_METADATA_TOPIC) == ErrorCode.NONE
     await cluster.write_remote(1)
     assert cluster.stored_offsets() == [0, 3]

@@ -28,7 +28,6 @@ SUCCESSES = (
     ("config unset topic orders retention.ms", "retention.ms was not set for topic orders"),
     ("topic create _schemas", ""),
     ("config set topic _schemas retention.ms=-1", ""),
-    ("config set topic _schemas cleanup.policy=delete", "cleanup.policy may delete its records"),
     ("config set cluster max.connections=5000", ""),
     ("config unset broker 1 max.connections", "its value comes from the cluster"),
     ("config set broker 1 max.connections=4000", ""),
