@@ -378,7 +378,7 @@ class ConfigLayers:
             if key.name in _GROUP_KEYS_ALONE:
                 chain = [EntrySynonym(key.name, format_value(default), ConfigSource.DEFAULT)]
             else:
-                chain = self._broker_chain(_default_key(key.name))
+                chain = self._broker_chain(group_default_key(key.name))
             value = format_value(default)
             if key.name in overrides:
                 value = format_value(_parsed_or(key, overrides[key.name], default))
@@ -401,7 +401,7 @@ class ConfigLayers:
     def _group_default(self, name: str) -> ConfigValue:
         if name == _STREAMS_ASSIGNOR:
             return as_list(self.effective.value(_STREAMS_ASSIGNORS))[0]
-        return GROUP_KEYS[name].default if name in _GROUP_KEYS_ALONE else self.effective.value(_default_key(name))
+        return GROUP_KEYS[name].default if name in _GROUP_KEYS_ALONE else self.effective.value(group_default_key(name))
 
     def _check_group_bounds(self, name: str, value: ConfigValue) -> None:
         low, high = _group_bounds(name)
@@ -477,7 +477,7 @@ def _raise_all(problems: list[str]) -> None:
         raise ConfigError("\n".join(problems))
 
 
-def _default_key(name: str) -> str:
+def group_default_key(name: str) -> str:
     """Returns the name of the broker setting that provides the default for the group setting `name`."""
     if name == _STREAMS_ASSIGNOR:
         return _STREAMS_ASSIGNORS

@@ -1,7 +1,8 @@
 """An append-only file of entries that a node can do without, such as the console's time series.
 
-After a header, each entry consists of a length, a checksum, and data in MessagePack format. The file is never synced,
-and reading ends at the first damaged entry. All methods block.
+After a header, each entry consists of a length, a checksum, and data in MessagePack format. Appended entries are not
+synced, and reading ends at the first damaged entry. So a power failure can cost the newest entries, but no others. All
+methods block.
 """
 
 from __future__ import annotations
@@ -75,6 +76,8 @@ class DisposableFile:
             with closing(self._files.open(temporary, create=True)) as file:
                 file.truncate(0)
                 size = _write_entries(file, entries, file.pwritev([self._header], 0))
+                # Otherwise the new name can reach the disk before the data, which would lose all entries.
+                file.sync()
             self._files.rename(temporary, self.path)
         except OSError:
             with suppress(OSError):

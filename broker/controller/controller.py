@@ -127,8 +127,8 @@ class ControllerRequestContext(NamedTuple):
     requests. A client counts as an application unless it has the Alter permission on the cluster."""
     is_migration: bool
     """Whether the request comes from `barnabas migrate topics`."""
-    on_start: Callable[[MetadataImage], None] | None
-    """Is called with the image from which the request is decided."""
+    on_decided: Callable[[MetadataImage, MetadataImage], None] | None
+    """Is called with the images from just before and just after the request's records."""
 
 
 class _DeferredResponse(NamedTuple):
@@ -298,7 +298,7 @@ class Controller:
         *,
         is_application: bool = False,
         is_migration: bool = False,
-        on_start: Callable[[MetadataImage], None] | None = None,
+        on_decided: Callable[[MetadataImage, MetadataImage], None] | None = None,
     ) -> Reply:
         """Queues a request, and returns a future for its response.
 
@@ -309,7 +309,7 @@ class Controller:
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
             request_context = ControllerRequestContext(
-                version, requester, charge, is_application, is_migration, on_start
+                version, requester, charge, is_application, is_migration, on_decided
             )
             self._work.add(self._process_request(request, request_context, reply), lambda: _refuse(reply))
         else:
@@ -325,8 +325,7 @@ class Controller:
         try:
             if _is_late(request):
                 raise ApiError(ErrorCode.REQUEST_TIMED_OUT, "the request timed out before it started")
-            if request_context.on_start is not None:
-                request_context.on_start(self._image)
+            before = self._image
             handler = _HANDLERS.get(type(request))
             if handler is not None:
                 decided = handler(self, request, request_context)
@@ -343,6 +342,8 @@ class Controller:
                 offset = yield from self.append(outcome, reason_of(request))
             else:
                 offset = self._last_deferred_offset()
+            if request_context.on_decided is not None:
+                request_context.on_decided(before, self._image)
         except Exception as error:
             if not reply.done():
                 reply.set_exception(error)

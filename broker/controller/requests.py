@@ -12,12 +12,11 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.controller.audited_changes import audit_request
+from broker.controller.audited_changes import Images, audit_request
 from broker.controller.broker_monitor import BrokerMonitor, MonitoredConnection
 from broker.controller.controller import Controller
 from broker.controller.heartbeats import BrokerIncarnation
 from broker.environment.deferred import then
-from broker.metadata.image import MetadataImage
 from broker.security.audit import AuditLog
 from broker.security.origin import Origin
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge, MutationQuota
@@ -111,7 +110,7 @@ class ControllerRequests:
 
     def _submit(self, request: Message, version: int, origin: Origin, charge: Charge) -> asyncio.Future[Message]:
         is_application = request.SPEC.key == apis.CREATE_TOPICS and not self._is_administrator(origin)
-        before: list[MetadataImage] = []
+        images: list[Images] = []
         decided = self._controller.handle(
             request,
             version,
@@ -119,9 +118,9 @@ class ControllerRequests:
             charge,
             is_application=is_application,
             is_migration=origin.client_id == MIGRATION_CLIENT_ID,
-            on_start=before.append,
+            on_decided=lambda before, after: images.append(Images(before, after)),
         )
-        return audit_request(self._audit, request, origin, decided, before)
+        return audit_request(self._audit, request, origin, decided, images)
 
     def _is_administrator(self, origin: Origin) -> bool:
         if self._authorizer is None:

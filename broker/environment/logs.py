@@ -122,6 +122,11 @@ def set_level(subsystem: str, level: int | None) -> None:
     _apply_levels()
 
 
+def own_level_of(subsystem: str) -> int | None:
+    """Returns the level that `set_level` has given to a subsystem, or None if it uses the default level."""
+    return logging.getLogger().level if subsystem == ROOT else _own_levels.get(subsystem)
+
+
 def level_of(subsystem: str) -> int:
     inherited = logging.getLogger().level
     if subsystem == REQUEST_LOGGER:

@@ -1,6 +1,6 @@
 """Loads and saves the history of administrative changes on a background thread, for which no change waits.
 
-The file is not synced, and a node can be killed between a change and its entry. So the file counts as complete only if
+Appends are not synced, and a node can be killed between a change and its entry. So the file counts as complete only if
 it ends with a `Closing` entry, which a node writes when it stops. That entry has the end offset of the metadata log,
 which grows in every run of a node. If the offset differs at the next start, the node has run in between without closing
 the file: it has crashed, or has run another release, or the file has lost its end.

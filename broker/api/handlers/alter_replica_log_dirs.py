@@ -41,7 +41,8 @@ def _move(topic_partition: TopicPartition, path: str, context: RequestContext) -
     try:
         if path in context.node.config.cordoned_log_dirs:
             raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, f"{path} is cordoned")
-        context.node.replicas.moves.move(topic_partition, path)
+        if not context.node.replicas.moves.move(topic_partition, path):
+            return ErrorCode.NONE
     except ApiError as error:
         return error.code
     topic, partition = topic_partition

@@ -54,7 +54,16 @@ def change(changes: Sequence[Change], *, validate_only: bool) -> None:
     if validate_only:
         return
     for name, operation, level in changes:
-        logs.set_level(_subsystem(name), _LEVELS[level or ""] if operation == SET else None)
+        logs.set_level(_subsystem(name), _new_level(operation, level))
+
+
+def has_effect(name: str, operation: int, level: str | None) -> bool:
+    """Whether a valid change differs from the logger's present setting."""
+    return _new_level(operation, level) != logs.own_level_of(_subsystem(name))
+
+
+def _new_level(operation: int, level: str | None) -> int | None:
+    return _LEVELS[level or ""] if operation == SET else None
 
 
 def _check(name: str, operation: int, level: str | None) -> None:

@@ -80,7 +80,8 @@ def _change_log_levels(
     broker: str, changes: Sequence[broker_loggers.Change], validate_only: bool, context: RequestContext
 ) -> None:
     broker_loggers.change(changes, validate_only=True)
-    if validate_only:
+    changes = [each for each in changes if broker_loggers.has_effect(*each)]
+    if validate_only or not changes:
         return
     fields = [
         (f"set:{name}", level) if operation == broker_loggers.SET else (f"unset:{name}", "")

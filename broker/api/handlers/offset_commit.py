@@ -84,9 +84,9 @@ def _describe_moves(
             for each in topic.partitions
             if (topic.name, each.partition_index) in done
         }
-        if offsets:
-            old = dict.fromkeys(offsets, "unknown") if before.error_code else known.get(topic.name, {})
-            yield describe_move("set-offsets", before.group_id, topic.name, offsets, old)
+        old = dict.fromkeys(offsets, "unknown") if before.error_code else known.get(topic.name, {})
+        if moved := {partition: offset for partition, offset in offsets.items() if offset != old.get(partition)}:
+            yield describe_move("set-offsets", before.group_id, topic.name, moved, old)
 
 
 def _commit_and_merge(

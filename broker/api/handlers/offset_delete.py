@@ -36,12 +36,15 @@ def handle(request: OffsetDeleteRequest, context: RequestContext) -> ResultOrFut
         if missing:
             indexes = [each.partition_index for each in missing]
             refused.append(_error_result(topic.name, indexes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-    result = context.node.groups.delete_offsets(OffsetDeleteRequest(group_id=request.group_id, topics=known))
+    stored: set[tuple[str, int]] = set()
+    deletion = OffsetDeleteRequest(group_id=request.group_id, topics=known)
+    result = context.node.groups.delete_offsets(deletion, on_stored=stored.update)
 
     def respond(response: OffsetDeleteResponse) -> OffsetDeleteResponse:
         changes = []
         for topic in () if response.error_code else response.topics:
-            if deleted := join_numbers(each.partition_index for each in topic.partitions if not each.error_code):
+            done = (each.partition_index for each in topic.partitions if not each.error_code)
+            if deleted := join_numbers(index for index in done if (topic.name, index) in stored):
                 changes.append(change("delete-offsets", group=request.group_id, topic=topic.name, partitions=deleted))
         context.node.audit.record(context.origin, changes)
         return _with_refused(response, refused)

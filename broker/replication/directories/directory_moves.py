@@ -126,8 +126,9 @@ class DirectoryMoves:
 
     # Requests.
 
-    def move(self, topic_partition: TopicPartition, path: str) -> None:
+    def move(self, topic_partition: TopicPartition, path: str) -> bool:
         """Assigns the partition to the directory `path`. This starts a move, or redirects or cancels the current one.
+        Returns False if the partition was assigned to it already.
 
         Raises ApiError if that is impossible. If this broker does not host the partition yet, the error is
         REPLICA_NOT_AVAILABLE, but `path` is remembered for when the log is created.
@@ -143,16 +144,17 @@ class DirectoryMoves:
         under_way = self._moves.get(topic_partition)
         if under_way is not None:
             if under_way.path == path and under_way.replica is replica:
-                return
+                return False
             self._cancel(under_way)
         if replica.log.log_dir == path:
-            return
+            return under_way is not None
         if replica.log.config.is_start_frozen:
             raise ApiError(ErrorCode.POLICY_VIOLATION, "it is tiered, but this node has no store")
         if self._directories.offline:
             # The partition may have a future log there.
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, "no move can start while a log directory is offline")
         self._begin(_Move(replica, path, previous=None if under_way is None else under_way.task))
+        return True
 
     def _check_target(self, topic_partition: TopicPartition, path: str) -> None:
         if len(marked_name(topic_partition, DirectoryKind.FUTURE, ZERO_UUID)) > NAME_BYTES_MAX:

@@ -70,6 +70,8 @@ def set_config(state: State, scope: str, fields: Mapping[str, Any]) -> Outcome[C
     check_rules(config.default_rule_set)
     check_rules(config.override_rule_set)
     check_writable(state, scope)
+    if config == state.configs.get(scope):
+        return Outcome(config)
     return Outcome(config, [change(scope_key(CONFIG, scope), replace(config, subject=scope or None))])
 
 
@@ -88,6 +90,8 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
         raise ApiError(errors.INVALID_MODE, f"Invalid mode {text!r}. Valid values are {', '.join(MODES)}")
     if mode == FORWARD and scope != ABOVE_CONTEXTS:
         raise ApiError(errors.INVALID_MODE, f"Only the scope {ABOVE_CONTEXTS} can have the mode {FORWARD}")
+    if mode == state.modes.get(scope) == state.mode_in(scope):
+        return Outcome(mode)
     begins_import = mode == IMPORT and state.mode_in(scope) != IMPORT and not is_forced
     changes = _clear_records(state, scope) if begins_import else []
     return Outcome(mode, [*changes, change(scope_key(MODE, scope), Mode(subject=scope or None, mode=mode))])

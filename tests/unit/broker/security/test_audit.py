@@ -12,7 +12,17 @@ from msgspec.structs import replace
 
 from broker.cluster.channel import FORWARDABLE
 from broker.controller import audited_changes
-from broker.metadata.image import ClientQuotasImage, ConfigResource, ConfigsImage, MetadataImage, TopicsImage
+from broker.controller.audited_changes import Images
+from broker.metadata.image import (
+    ClientQuotasImage,
+    ClusterImage,
+    ConfigResource,
+    ConfigsImage,
+    DelegationTokenImage,
+    MetadataImage,
+    ScramImage,
+    TopicsImage,
+)
 from broker.security import audit
 from broker.security.audit import AuditLog, RecordDeletionLog, change, describe_move
 from broker.security.origin import Origin
@@ -30,6 +40,14 @@ BEFORE = MetadataImage(
     client_quotas=ClientQuotasImage({(("user", None),): {"request_percentage": 50.0}}),
     topics=TopicsImage(by_name={"t": SimpleNamespace(partitions={1: SimpleNamespace(replicas=(1, 2))})}),
 )
+JAAS = "listener.name.internal.plain.sasl.jaas.config"
+SETTINGS = [{"name": name, "value": "s3cret-2"} for name in (JAAS, "ssl.key.password", "plugin.key")]
+AFTER = MetadataImage(
+    configs=ConfigsImage({ConfigResource(4, ""): {each["name"]: each["value"] for each in SETTINGS}}),
+    topics=TopicsImage(by_name={"t": SimpleNamespace(partitions={1: SimpleNamespace(replicas=(2, 3, 1))})}),
+    delegation_tokens=DelegationTokenImage({"id": object()}),
+)
+CHANGED = Images(BEFORE, AFTER)
 
 
 def new_log():
@@ -47,10 +65,10 @@ def message(cls, **values):
     return msgspec.convert(values, cls, builtin_types=(bytes,))
 
 
-async def decide(key, request, response):
+async def decide(key, request, response, images=CHANGED):
     decided = asyncio.get_running_loop().create_future()
     waiting = audited_changes.audit_request(
-        new_log(), message(apis.request_class(key), **request), ALICE, decided, [BEFORE]
+        new_log(), message(apis.request_class(key), **request), ALICE, decided, [images]
     )
     decided.set_result(message(apis.response_class(key), **response))
     await waiting
@@ -114,7 +132,7 @@ def test_every_forwarded_change_is_audited():
 async def test_a_change_is_logged_although_its_caller_has_stopped_waiting(lines):
     decided = asyncio.get_running_loop().create_future()
     key = apis.UNREGISTER_BROKER
-    audited_changes.audit_request(new_log(), apis.request_class(key)(broker_id=3), ALICE, decided, [BEFORE]).cancel()
+    audited_changes.audit_request(new_log(), apis.request_class(key)(broker_id=3), ALICE, decided, [CHANGED]).cancel()
     await asyncio.sleep(0)
     decided.set_result(apis.response_class(key)())
     await until(lambda: lines() == ["action=unregister-broker node=3"])
@@ -133,7 +151,7 @@ async def test_only_a_controller_that_resigns_logs_a_failure(lines, is_queued, c
     if not is_queued:
         decided.set_exception(ApiError(code))
     waiting = audited_changes.audit_request(
-        new_log(), apis.request_class(apis.DELETE_TOPICS)(), ALICE, decided, [BEFORE]
+        new_log(), apis.request_class(apis.DELETE_TOPICS)(), ALICE, decided, [CHANGED]
     )
     if is_queued:
         decided.set_exception(ApiError(code))
@@ -142,9 +160,7 @@ async def test_only_a_controller_that_resigns_logs_a_failure(lines, is_queued, c
     assert lines() == expected
 
 
-JAAS = "listener.name.internal.plain.sasl.jaas.config"
 BROKER = {"resource_type": 4, "resource_name": ""}
-SETTINGS = [{"name": name, "value": "s3cret"} for name in (JAAS, "ssl.key.password", "plugin.key")]
 USER = {"entity": [{"entity_type": "user", "entity_name": None}]}
 CASES = [
     (
@@ -166,9 +182,9 @@ CASES = [
     ),
     (
         apis.ALTER_PARTITION_REASSIGNMENTS,
-        {"topics": [{"name": "t", "partitions": [{"replicas": None}]}]},
-        {"responses": [{"name": "t", "partitions": [{}]}]},
-        "cancel-reassignment topic=t partition=0",
+        {"topics": [{"name": "t", "partitions": [{"partition_index": 1, "replicas": None}]}]},
+        {"responses": [{"name": "t", "partitions": [{"partition_index": 1}]}]},
+        "cancel-reassignment topic=t partition=1",
     ),
     (
         apis.ELECT_LEADERS,
@@ -180,7 +196,7 @@ CASES = [
         apis.ALTER_CLIENT_QUOTAS,
         {"entries": [{**USER, "ops": [{"key": "request_percentage", "remove": True}]}, USER]},
         {"entries": [{**USER, "error_code": 42}]},
-        'alter-quotas user="<default>" unset:request_percentage="" outcome=unknown old:request_percentage=50.0',
+        'alter-quotas user="<default>" unset:request_percentage="" old:request_percentage=50.0',
     ),
     (
         apis.UPDATE_FEATURES,
@@ -219,3 +235,50 @@ async def test_a_raised_replication_factor_is_logged_with_the_requested_one(line
     request = {"topics": [{"name": "t", "num_partitions": 1, "replication_factor": 1}]}
     await decide(apis.CREATE_TOPICS, request, {"topics": [{"name": "t", "replication_factor": 3}]})
     assert lines()[0].endswith(" replication_factor=3 requested_replication_factor=1")
+
+
+CREDENTIAL = {"name": "a", "mechanism": 1}
+
+
+@pytest.mark.parametrize(
+    ("key", "asked", "response"),
+    [
+        *(case[:3] for case in (CASES[0], CASES[3])),
+        (apis.UPDATE_FEATURES, {"feature_updates": [{"feature": "share.version", "max_version_level": 0}]}, {}),
+        (apis.RENEW_DELEGATION_TOKEN, {}, {}),
+        (apis.ALTER_USER_SCRAM_CREDENTIALS, {"upsertions": [CREDENTIAL]}, {"results": [{"user": "a"}]}),
+    ],
+)
+async def test_a_request_that_changes_nothing_has_no_line(lines, key, asked, response):
+    image = replace(AFTER, scram=ScramImage({(1, "a"): "the same"}))
+    await decide(key, asked, response, Images(image, image))
+    assert lines() == []
+
+
+async def test_a_key_store_that_is_set_again_has_a_line_because_it_is_reloaded(lines):
+    settings = {"listener.name.tls.ssl.keystore.location": "/node.pem", "log.roll.ms": "5"}
+    image = MetadataImage(configs=ConfigsImage({ConfigResource(4, ""): settings}))
+    configs = [{"name": name, "value": value} for name, value in settings.items()]
+    request = {"resources": [{**BROKER, "configs": configs}]}
+    await decide(apis.INCREMENTAL_ALTER_CONFIGS, request, {"responses": [BROKER]}, Images(image, image))
+    (line,) = lines()
+    assert "keystore.location=/node.pem" in line and "log.roll.ms" not in line
+
+
+@pytest.mark.parametrize(
+    ("defaults", "expected"),
+    [
+        ({"": "7"}, "7 (inherited)"),
+        ({"": "7", "1": "8", "2": "8"}, "8 (inherited)"),
+        ({"": "7", "1": "8"}, "<default>"),
+        ({"1": "8"}, "<default>"),
+    ],
+)
+async def test_a_first_change_shows_the_value_that_all_brokers_have_applied(lines, defaults, expected):
+    configs = {ConfigResource(4, name): {"log.retention.ms": value} for name, value in defaults.items()}
+    before = MetadataImage(configs=ConfigsImage(configs), cluster=ClusterImage(brokers=dict.fromkeys((1, 2))))
+    after = MetadataImage(configs=ConfigsImage({ConfigResource(2, "t"): {"retention.ms": "1"}}))
+    topic = {"resource_type": 2, "resource_name": "t"}
+    request = {"resources": [{**topic, "configs": [{"name": "retention.ms", "value": "1"}]}]}
+    await decide(apis.INCREMENTAL_ALTER_CONFIGS, request, {"responses": [topic]}, Images(before, after))
+    assert lines() == [f'action=alter-settings topic=t set:retention.ms=1 old:retention.ms="{expected}"']

@@ -184,6 +184,16 @@ async def test_whatever_may_have_lost_an_entry_leaves_a_gap_that_stays(node, eve
         await node.restart()
 
 
+async def test_a_power_failure_after_a_rewrite_keeps_the_history(node):
+    await node.create("a", "b")  # The first write of a file is a rewrite.
+    await node.kill()
+    for directory in ("/", "/data"):
+        node.files.sync_dir(directory)
+    node.files.power_cut()
+    await node.start()
+    assert node.topics() == ["a", "b"]
+
+
 async def test_writing_resumes_after_a_failure_without_a_gap(node):
     node.files.fail("write", times=None)
     await node.create("a")
