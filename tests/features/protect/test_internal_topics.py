@@ -104,7 +104,7 @@ def test_a_protected_topic_survives_admin_requests_for_all_topics(tmp_path):
 
         wait_until(lambda: "unprotected" not in cluster_of(admin(node.bootstrap)).topics)
         node.restart()
-        assert [each["value"] for each in run.rows(f"consume orders -e {registry}")] == values
+        assert [each["value"] for each in run.rows(f"consume orders -e --decode {registry}")] == values
         assert own_settings(node.bootstrap, SCHEMAS_TOPIC)["cleanup.policy"] == "compact"
         kept = own_settings(node.bootstrap, REMOTE_LOG_METADATA_TOPIC)
         assert kept.items() >= list_keeping_settings(is_compacted=False).items()
