@@ -297,7 +297,7 @@ def _node(action: str, id_field: str, request: Any, _: Any, images: Images) -> I
     yield change(action, node=getattr(request, id_field))
 
 
-_DESCRIPTIONS: Final[Mapping[int | None, Callable[[Any, Any, MetadataImage], Iterator[Change]]]] = {
+_DESCRIPTIONS: Final[Mapping[int | None, Callable[[Any, Any, Images], Iterator[Change]]]] = {
     apis.CREATE_TOPICS: _created_topics,
     apis.DELETE_TOPICS: _deleted_topics,
     apis.CREATE_PARTITIONS: _added_partitions,
