@@ -24,7 +24,7 @@ GROUPS: Final = {
         "replace-key",
         "uninstall",
     ),
-    "backup and repair": ("backup", "restore", "fsck", "keep-history", "dump-log"),
+    "backup and repair": ("backup", "restore", "fsck", "replay-journal", "keep-history", "dump-log"),
     "setting up by hand": ("format", "random-uuid", "properties", "registry", "rest"),
     "moving from another cluster": ("migrate", "bridge"),
     "this program": ("completion", "version"),

@@ -45,6 +45,7 @@ backup status file:///mnt/backup
 backup list file:///mnt/backup --until 15m
 backup verify file:///mnt/backup
 fsck /var/lib/barnabas
+replay-journal /var/lib/barnabas/data
 keep-history 3 /var/lib/barnabas/data --dry-run
 keep-history 1,2 /var/lib/barnabas/data
 dump-log /var/lib/barnabas/orders-0 --print-data-log

@@ -110,6 +110,7 @@ MACHINE_KEYS: Final = frozenset(
         "ssl.truststore.type",
         # Its disks and its memory
         "barnabas.disk.reserved.bytes",
+        "barnabas.journal.enable",
         "cordoned.log.dirs",
         "log.dir",
         "log.dirs",

@@ -4,6 +4,7 @@
     segment.py     one segment with its indexes
     log_loader.py  finds a log's files at startup; recovery.py repairs them after an unclean stop
     directory.py   a log directory with its checkpoints, and all log directories of a node
+    journal/       lets one disk write sync many logs, and completes their segments after a crash
     damage/        finds damaged or missing records, and writes repaired segments
 
 The caller passes in the time and the settings (`LogConfig`). Nothing here knows about replicas, Raft or the node's

@@ -7,6 +7,7 @@ A log directory contains:
     .lock                                 keeps other processes from using the directory
     .kafka_cleanshutdown                  the clean shutdown marker
     .reserve                              a placeholder that shrinks when the disk is full; see disk_space.py
+    barnabas.journal/                     the latest synced batches of all logs, until a clean stop; see journal/
     barnabas-segments                     the list of each log's segments; see manifest.py
     <kind>-offset-checkpoint              the checkpoints: recovery-point, log-start, replication and cleaner
 
@@ -40,10 +41,11 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import Final
 
+from common.calls import CallTogether, call_in_turn
 from protocol.constants import NO_EPOCH
 from protocol.errors import ApiError, DecodeError, StorageError
-from protocol.extensions.files import LEFTOVER_PREFIX
-from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
+from protocol.extensions.files import KEPT_JOURNAL_PREFIX, LEFTOVER_PREFIX, NEEDED_FEATURE_PREFIX
+from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid, uuid_to_string
 from storage import checkpoints
 from storage.damage.unreadable import read_whole_file
 from storage.directory_jobs import (
@@ -76,11 +78,15 @@ from storage.failures import (
 )
 from storage.files import Files, make_dirs_durably
 from storage.identity import DirectoryError, read_meta_properties, verify_identity, write_meta_properties
+from storage.journal.folder import remove_folder
+from storage.journal.guard import GuardedDirectory, JournalGuard
+from storage.journal.live_paths import LivePaths
+from storage.journal.replay import replay_journal
 from storage.log import Deletion, Log
 from storage.log_config import LogConfig
 from storage.log_folders import describe_foreign, has_log_files, remove_log_folder, return_foreign_files
 from storage.log_setup import topic_id_path
-from storage.manifest import read_manifest, write_manifest
+from storage.manifest import is_shutdown_marker_outdated, read_manifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.rewrite import choose_check_budget
 from storage.segment import revoke_files
@@ -114,12 +120,17 @@ class LogDirectories:
         settings: LogSettings | None = None,
         spaces: Mapping[str, DiskSpace] = MappingProxyType({}),
         new_uuid: Callable[[], Uuid],
+        guard: JournalGuard | None = None,
+        live_paths: LivePaths | None = None,
     ) -> None:
         """Creates the manager without opening the directories.
 
-        `spaces` maps the path of each directory that reserves disk space to its `DiskSpace`.
+        `spaces` maps the path of each directory that reserves disk space to its `DiskSpace`. Only a manager with a
+        `guard` can get new journals, and `files` should then check `live_paths`.
         """
         self._files = files
+        self._guard = guard
+        self.live_paths = LivePaths() if live_paths is None else live_paths
         self._settings = LogSettings(OpenSegments()) if settings is None else settings
         self._new_uuid = new_uuid
         self.directories = {
@@ -142,6 +153,8 @@ class LogDirectories:
         For example, an operator copies a log with `rsync`, and retention then deletes a segment of the original. After
         a second `rsync` without `--delete`, the copy still has that stale segment. See damage/leftover_segments.py.
         """
+        self.kept_journals: list[str] = []
+        """The paths of the files that say why a damaged or stale journal was kept beside them."""
         self.foreign_folders: dict[str, str] = {}
         """Folders that are named like a partition but hold a user's files. Maps each path to the reason why the folder
         does not look like a log.
@@ -172,14 +185,24 @@ class LogDirectories:
 
     # directories
 
-    def open(self) -> None:
-        """Creates, reads and locks the log directories.
+    @property
+    def files(self) -> Files:
+        return self._files
 
-        Raises DirectoryError if another process has locked a directory, or if no directory is usable.
+    def open(self, call_together: CallTogether = call_in_turn) -> None:
+        """Creates, reads and locks the log directories, and replays their journals.
+
+        Raises DirectoryError if another process has locked a directory, if one needs a later release, or if no
+        directory is usable.
         """
         for directory in self.directories.values():
             try:
                 self._open_directory(directory)
+                had_journal = replay_journal(self._files, directory.space, call_together) is not None
+                self._remove_from_guard(directory, had_journal=had_journal)
+            except DirectoryError:
+                self.release_locks()
+                raise
             except BlockingIOError as e:
                 self.release_locks()
                 raise DirectoryError(
@@ -198,21 +221,41 @@ class LogDirectories:
             make_dirs_durably(files, path)
         directory.lock = files.lock(directory.file(checkpoints.LOCK))
         directory.meta_properties = read_meta_properties(files, path)
+        self._refuse_later_features(directory)
         self._remove_stale_marker(directory)
 
-    def _remove_stale_marker(self, directory: LogDirectory) -> None:
-        """Removes the clean shutdown marker if the broker has run again since the marker was written.
+    def _refuse_later_features(self, directory: LogDirectory) -> None:
+        for name in self._files.list_dir(directory.path):
+            path = directory.file(name)
+            if name.startswith(NEEDED_FEATURE_PREFIX) and parse_name(name) is None and self._files.is_dir(path):
+                raise DirectoryError(
+                    f"{directory.path} needs a later release of Barnabas, which has left the folder {name!a}. Start "
+                    "that release again, and see its manual on going back. Deleting the folder could lose records"
+                )
 
-        For example, an operator copies a stopped node's directory, including the marker. Later the operator updates the
-        copy while the node is running. The copy now has logs that were not closed cleanly, but still has the old
-        marker. A node that started from the copy would wrongly skip log recovery.
+    def add_to_guard(self, directory: LogDirectory) -> None:
+        """Keeps older releases from starting, before the directory gets a journal. Raises OSError."""
+        assert self._guard is not None and directory.id is not None
+        self._guard.add(GuardedDirectory(uuid_to_string(directory.id), directory.path))
+
+    def _remove_from_guard(self, directory: LogDirectory, *, had_journal: bool) -> None:
+        """Notes that the directory has no journal any more. Its path alone would not show that, because the directory
+        that the guard means may be on a disk that is not mounted.
         """
+        if self._guard is None:
+            return
+        own_id = None if directory.id is None else uuid_to_string(directory.id)
+        try:
+            self._guard.remove(lambda each: each.id == own_id or (had_journal and each.path == directory.path))
+        except OSError as e:
+            logger.warning("the guard of the journal in %s cannot be removed: %s", directory.path, e)
+
+    def _remove_stale_marker(self, directory: LogDirectory) -> None:
+        """Removes an outdated clean shutdown marker, with which the node would wrongly skip log recovery."""
         marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
-        if self._files.exists(marker):
-            epoch = checkpoints.decode_clean_shutdown(read_whole_file(self._files, marker))
-            if epoch is not None and 0 <= epoch < read_manifest(self._files, directory.path)[0]:
-                logger.warning("%s is older than the logs; ignoring it and running log recovery", marker)
-                self._files.remove(marker)
+        if self._files.exists(marker) and is_shutdown_marker_outdated(self._files, directory.path):
+            logger.warning("%s is older than the logs; ignoring it and running log recovery", marker)
+            self._files.remove(marker)
 
     def _check_any_online(self) -> None:
         if not self.online:
@@ -525,15 +568,16 @@ class LogDirectories:
             directory.is_loaded = True
 
     def find_leftover_files(self) -> None:
-        """Lists the stale segment files that were moved out of logs' folders, and stores their paths in
-        `leftover_files`. This blocks on the disk.
-        """
+        """Updates `leftover_files` and `kept_journals`. This blocks on the disk."""
         found: list[str] = []
+        journals: list[str] = []
         for directory in self.online:
             with suppress(OSError):  # The logs report the disk's trouble.
                 names = self._files.list_dir(directory.path)
                 found += (directory.file(each) for each in names if each.startswith(LEFTOVER_PREFIX))
+                journals += (directory.file(each) for each in names if each.startswith(KEPT_JOURNAL_PREFIX))
         self.leftover_files = [each for each in found if not self._files.is_dir(each)]
+        self.kept_journals = [each for each in journals if each.endswith(".txt")]
 
     def load(self, config_of: Callable[[str], LogConfig], now_ms: int) -> None:
         """Loads all logs synchronously."""
@@ -911,8 +955,8 @@ class LogDirectories:
     def end_close(self, jobs: Iterable[CloseJob], broker_epoch: int) -> None:
         """Finishes a shutdown.
 
-        This writes the checkpoints. Then it writes the clean shutdown marker in each directory whose logs have all
-        closed without error. Finally it releases the locks.
+        In each directory whose logs have all closed without error, this removes the journal, and writes the checkpoints
+        and the clean shutdown marker. Finally it releases the locks.
         """
         failed = {job.log.log_dir for job in jobs if job.failure is not None}
         self.note_all()
@@ -921,6 +965,9 @@ class LogDirectories:
             if directory.path in failed or not directory.is_loaded:
                 continue
             try:
+                if directory.may_have_journal:
+                    remove_folder(self._files, directory.path)
+                    self._remove_from_guard(directory, had_journal=False)
                 self._checkpoint(directory).run()
                 if directory.has_unrecovered_log:
                     continue

@@ -57,6 +57,10 @@ class LogDirectory:
 
         If so, the next start must run recovery again, even after a clean stop.
         """
+        self.may_have_journal = False
+        """Whether this run has begun to create a journal, which a clean stop must remove."""
+        self.journal_id: Uuid | None = None
+        """The id of this run's journal, once its files are complete. The run state then names it."""
         self.is_loaded = False
         self.logs_count = 0
         """The number of logs in the directory, including those that are about to be created."""

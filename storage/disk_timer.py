@@ -45,10 +45,10 @@ class DiskTimer:
         function call to every sync.
         """
         self._longest = -math.inf, 0.0
-        self.oldest_native_sync_s: Callable[[], float] | None = None
-        """A callback that returns the age in seconds of the oldest sync that is still running in the C extension.
+        self.native_sync_ages: list[Callable[[], float]] = []
+        """For each pool of the C extension, a callback that returns the age in seconds of its oldest running sync.
 
-        This class cannot time those syncs itself. So the code that sets the callback must also call `add_sync` whenever
+        This class cannot time those syncs itself. So the code that adds a callback must also call `add_sync` whenever
         such a sync finishes.
         """
 
@@ -93,7 +93,7 @@ class DiskTimer:
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()
-        native_s = 0.0 if self.oldest_native_sync_s is None else self.oldest_native_sync_s()
+        native_s = max((age_s() for age_s in self.native_sync_ages), default=0.0)
         pending_s = min(max(now_s - min(started.values(), default=now_s), native_s), responsive_s)
         last_ended_s, _ = syncs[-1] if syncs else (-math.inf, 0.0)
         stalled_s = min(pending_s, now_s - last_ended_s)

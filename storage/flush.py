@@ -63,6 +63,8 @@ class FlushJob:
         """Creates the job. `segments` holds (segment, is_sealed) pairs."""
         self.offset = offset
         """The offset up to which this job makes the log durable (exclusive)."""
+        self.end_position: tuple[int, int] | None = None
+        """The base offset and the size of the active segment, if `offset` was the log end offset."""
         self._files = files
         self._directory = directory
         self._log_dir = log_dir
@@ -228,6 +230,20 @@ class UnsyncedChanges:
     @property
     def is_flushing(self) -> bool:
         return self._job is not None
+
+    @property
+    def has_only_batches(self) -> bool:
+        """Whether neither the running flush nor the next one has more to do than to sync one segment's file."""
+        has_other_work = (
+            self.rolled_segments
+            or self.names_changed
+            or self.names_removed
+            or self._leader_epochs.dirty
+            or self._snapshots.has_unsynced
+            or self.unchecked is not None
+            or not (self.is_parent_synced and self._is_topic_id_synced)
+        )
+        return not has_other_work and (self._job is None or self._job.only_file() is not None)
 
     def find_unsynced_rolls(self) -> set[Segment]:
         """Returns the segments that have been rolled, but whose roll no finished flush has made durable yet."""

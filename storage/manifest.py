@@ -25,6 +25,7 @@ from protocol.constants import NO_EPOCH
 from protocol.extensions.files import SEGMENT_MANIFEST
 from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
+from storage.checkpoints import CLEAN_SHUTDOWN, decode_clean_shutdown
 from storage.damage.state import LostStart
 from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.damage.unreadable import read_whole_file
@@ -109,6 +110,16 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
             without_end=keep(self.without_end),
             sizes=tuple(each for each in self.sizes if not is_changed(each[0])),
         )
+
+
+def is_shutdown_marker_outdated(files: ReadableFiles, directory: str) -> bool:
+    """Whether the broker has run again since the directory's clean shutdown marker was written. The marker must exist.
+
+    For example, an operator copies a stopped node's directory, including the marker. Later the operator updates the
+    copy while the node is running. The copy now has logs that were not closed cleanly, but still has the old marker.
+    """
+    epoch = decode_clean_shutdown(read_whole_file(files, f"{directory}/{CLEAN_SHUTDOWN}"))
+    return epoch is not None and 0 <= epoch < read_manifest(files, directory)[0]
 
 
 def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[TopicPartition, LogManifest]]:

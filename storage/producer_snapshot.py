@@ -161,6 +161,10 @@ class ProducerSnapshots:
             insort(self.offsets, offset)
         return path
 
+    @property
+    def has_unsynced(self) -> bool:
+        return bool(self._unsynced)
+
     def take_unsynced(self) -> list[str]:
         """Returns the paths of the unsynced snapshots, which the caller must then sync."""
         if not self._unsynced:

@@ -13,17 +13,15 @@ import subprocess
 import sys
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from broker.environment.program import ENTRY
 from common.channel import DESCRIPTORS_PER_GROUP, HEADER, decode_message, encode_message
 
 if TYPE_CHECKING:
     from broker.environment.environment import Executor
     from storage.files import File
 
-_APP: Final = Path(__file__).resolve().parents[2]
-ENTRY: Final = (_APP.parent if _APP.name == "_app" else _APP / "barnabas") / "__main__.py"
 _RECEIVE_BYTES: Final = 256 * 1024
 _CLOSED: Final = object()
 

@@ -13,6 +13,7 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from broker.environment.environment import Environment
+from broker.environment.program import own_program
 from broker.environment.time_slicing import group_by, slices
 from broker.network.sockets import segment_files_max
 from broker.node.formatting import METADATA_DIRECTORY
@@ -25,6 +26,8 @@ from storage.directory import CloseJob, DirectoryError, LoadJob, LogDirectories,
 from storage.disk_space import DiskSpace
 from storage.disk_timer import DiskTimer, with_timers
 from storage.failures import CorruptLogError, TransientStorageError
+from storage.journal.guard import JournalGuard
+from storage.journal.live_paths import LivePaths, with_live_paths
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from storage.reserving_files import with_reserves
@@ -41,7 +44,8 @@ class NodeLogs:
         paths = [*(config.log_dirs if config.is_broker else ()), config.metadata_log_dir]
         self.spaces = {path: DiskSpace(environment.files, path, config.barnabas_disk_reserved_bytes) for path in paths}
         self.timers = {path: DiskTimer(path, environment.clock.monotonic) for path in paths}
-        files = with_reserves(with_timers(environment.files, self.timers), self.spaces)
+        live_paths = LivePaths()
+        files = with_reserves(with_timers(with_live_paths(environment.files, live_paths), self.timers), self.spaces)
         self.environment = environment = environment._replace(files=files)
         """The environment that all components must use to write to the node's log directories. Its file operations have
         their durations measured, and can use the disks' reserved space.
@@ -53,7 +57,13 @@ class NodeLogs:
             max_transaction_timeout_ms=config.transaction_max_timeout_ms,
         )
         self.directories = LogDirectories(
-            environment.files, config.log_dirs, settings=settings, spaces=self.spaces, new_uuid=environment.random.uuid
+            files,
+            config.log_dirs,
+            settings=settings,
+            spaces=self.spaces,
+            new_uuid=environment.random.uuid,
+            guard=JournalGuard(files, config.metadata_log_dir, own_program()),
+            live_paths=live_paths,
         )
         self._metadata_directories = self.directories
         """The `LogDirectories` object that manages the metadata log's directory.
@@ -75,7 +85,7 @@ class NodeLogs:
         which this method adds to the exit stack `down`.
         """
         config, environment = self._config, self.environment
-        await environment.executor.run(self.directories.open)
+        await environment.executor.run(self.directories.open, environment.call_together)
         self.cluster_id = self.directories.verify_identity(None, config.node_id)
         if config.metadata_log_dir not in self.directories.directories:
             self._metadata_directories = LogDirectories(

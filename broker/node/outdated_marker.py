@@ -12,6 +12,7 @@ import logging
 from broker.environment.errors import StartupError
 from protocol.extensions.files import OUTDATED_VOTER
 from storage.files import Files
+from storage.journal.guard import is_guard
 
 logger = logging.getLogger(__name__)
 
@@ -28,6 +29,8 @@ def refuse_if_outdated(files: Files, log_dir: str) -> None:
     """Raises StartupError if this node once wrongly acted as the quorum's only voter. A marker file in `log_dir`
     records that."""
     path = f"{log_dir}/{OUTDATED_VOTER}"
-    if files.exists(path):
-        reason = files.read_bytes(path).decode(errors="replace").strip()
+    if not files.exists(path):
+        return
+    reason = files.read_bytes(path).decode(errors="replace").strip()
+    if not is_guard(reason):  # The guard of a journal has the same name, and is meant for older releases.
         raise StartupError(f"{reason}. If the other voters are permanently gone, delete {path}")

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from broker.environment.environment import SystemClock, SystemRandom
+from broker.environment.program import own_program
 from commands.directory_owner import UnsafeLinkError, act_as_owner
 from commands.fsck import problem_with, without_repetition
 from commands.fsck.repair import lock_directories
@@ -20,6 +21,7 @@ from common.quantities import size_text
 from fsck.history.export import read_export
 from fsck.history.planning import DiscardPlan, HistoryError, KeepPlan, NodeFacts, plan_choice, read_facts
 from fsck.history.steps import apply_plan
+from fsck.journals import replay_directories
 from protocol.errors import DecodeError, StorageError
 from protocol.extensions.files import HISTORY_EXPORT
 from protocol.topic_names import is_internal
@@ -54,6 +56,7 @@ def keep_history(
             if is_dry:
                 return OK
             confirm(f"Keep the history of node {side[0]}?", is_agreed)
+            replay_directories(files, directories, own_program())  # No replay would complete a stray log.
             apply_plan(files, facts, plan, SystemRandom().uuid, SystemClock().wall_ms())
     except BlockingIOError as error:
         return unusable(_COMMAND, f"{error.filename} is in use by a running node: stop all nodes first")

@@ -18,6 +18,7 @@ from fsck.checks.findings import Finding, FindingKind
 from fsck.repairs.directory import CHECKPOINTS
 from protocol.extensions.files import (
     DELETED_USERS,
+    JOURNAL_FOLDER,
     REMOVED_TOMBSTONES,
     REPAIR_ARCHIVE_PREFIX,
     RUN_STATE,
@@ -71,7 +72,7 @@ def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
         if entry.is_file():
             if entry.name in _KNOWN or entry.name.startswith(REPAIR_ARCHIVE_PREFIX):
                 yield from _look_at(entry.path, owner)
-        elif parse_name(entry.name) is not None:
+        elif parse_name(entry.name) is not None or entry.name == JOURNAL_FOLDER:
             yield from _look_at(entry.path, owner)
             with suppress(PermissionError):  # `os.access` would answer for root, even while it acts as the owner.
                 for inner in sorted(os.scandir(entry.path), key=lambda entry: entry.name):

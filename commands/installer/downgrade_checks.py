@@ -17,6 +17,7 @@ Other releases depend on that file name, on the command line and on the exit cod
 
 from __future__ import annotations
 
+import fcntl
 import os
 import re
 import stat
@@ -36,6 +37,12 @@ _SECRET: Final = re.compile(r'barnabas[._]backup[._]secret\b|"backup_secret"\s*:
 """Matches any of the ways to configure the backup's encryption secret: the setting, its environment variables, or the
 field in the cluster key.
 """
+JOURNAL_KEY: Final = "barnabas.journal.enable"
+GUARD_FILE: Final = "outdated-voter"
+GUARD_TEXT: Final = "A newer release of Barnabas has acknowledged records that may be only in its journal."
+LOCK_FILE: Final = ".lock"
+_LOG_DIRS: Final = re.compile(r"(?:log[._]dirs?\s*[=:]|--data[ =])\s*\"?([^\"\n]+)", re.IGNORECASE)
+"""Matches the ways to name a node's directories: three settings, their environment variables, and an option."""
 _SIZE_MAX: Final = 1 << 20
 
 
@@ -57,11 +64,47 @@ def check(prefix: Path) -> None:
                     f"barnabas: {file} has the secret of an encrypted backup, which the older release can neither read "
                     "nor continue. Stay on the installed release; see run/upgrade.md in the manual. Nothing was changed"
                 )
+    if not _replays_journal():
+        for directory in _list_log_directories(prefix, units):
+            if guard := _read_guard_of_stopped_node(directory):
+                sys.exit(f"barnabas: the node has not stopped cleanly. Nothing was changed.\n{guard}.")
+
+
+def _replays_journal() -> bool:
+    return _has_setting(JOURNAL_KEY)
+
+
+def _list_log_directories(prefix: Path, units: dict[Path, str]) -> list[Path]:
+    """Returns the paths that may be log directories. If it misses one, the guard still stops the older release."""
+    directories = []
+    for file in _list_settings_files(prefix, units):
+        with suppress(OSError):
+            for value in _LOG_DIRS.findall(_read_without_comments(file)):
+                words = [*value.split(","), *value.split()[:1]]
+                directories += [file.parent / word.strip() for word in words]
+    return directories
+
+
+def _read_guard_of_stopped_node(directory: Path) -> str:
+    """Returns the text of the journal's guard, unless a node is running. Its clean stop will remove the journal."""
+    try:
+        text = _read_without_comments(directory / GUARD_FILE)
+        if not text.startswith(GUARD_TEXT):
+            return ""
+        with suppress(FileNotFoundError), (directory / LOCK_FILE).open("rb") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except (OSError, ValueError):
+        return ""
+    return text
 
 
 def _reads_encrypted_backup() -> bool:
+    return _has_setting(SECRET_KEY)
+
+
+def _has_setting(key: str) -> bool:
     sys.path.insert(0, import_module("barnabas")._APP)
-    return SECRET_KEY in import_module("config.keys").BROKER_KEYS
+    return key in import_module("config.keys").BROKER_KEYS
 
 
 def _is_system(prefix: Path) -> bool:

@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
-from broker.environment.child_process import ENTRY
+from broker.environment.program import ENTRY
 from commands.connecting.profiles import NO_PROFILE
 from commands.connecting.target import DIRECTORY, PROFILE
 from commands.setup.environment_file import read_variables

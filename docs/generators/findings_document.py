@@ -50,6 +50,8 @@ _SAFEGUARDS: Final = {
     "are checked. It ends when a pass reads the whole log.",
     "leftover-segment": "[An earlier copy](../fix/repair.md#copying-a-directory) had left a segment in a log's folder. "
     "It is kept as `leftover-*`, and not served.",
+    "journal-damaged": "After a crash, [the journal](../internals/journal.md#a-damaged-or-stale-journal) could not be "
+    "replayed completely. The logs count as unsynced ones after a power failure. It is kept as `kept-journal-*`.",
     "replicas-differ": "Two replicas have different intact records at one offset. Nothing overwrites, compacts or "
     "tiers either, so the log grows until you [keep one side](../fix/repair.md#replicas-with-different-records).",
     "disk-failing": "A directory is damaged repeatedly. Repairs pause for a day.",

@@ -11,10 +11,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.journal import check_journals
 from fsck.checks.log import LogCheck, LogReport, LogState, nothing
 from fsck.checks.manifest import compare_manifest
 from fsck.checks.remedies import SCRUB_OR_REPAIR
 from protocol.errors import DecodeError
+from protocol.extensions.files import JOURNAL_FOLDER
 from protocol.ids import METADATA_TOPIC_NAME, ZERO_UUID, TopicPartition, Uuid, uuid_to_string
 from storage.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -131,7 +133,7 @@ class DirectoryCheck:
                 continue
             name = parse_name(entry)
             if name is None:
-                if not self._report_nameless(folder) and entry != _CACHE_OF_REMOTE_INDEXES:
+                if not self._report_nameless(folder) and entry not in (_CACHE_OF_REMOTE_INDEXES, JOURNAL_FOLDER):
                     foreign.append(entry)
                 continue
             if self._is_foreign(folder, name, is_listed=name.topic_partition in recovery_points):
@@ -283,6 +285,7 @@ def check_directories(
     on_progress: Callable[[int], None] = nothing,
 ) -> dict[str, DirectoryReport]:
     """Checks the log directories of one node. Raises OSError if one cannot be listed."""
+    files = check_journals(files, paths, findings)
     reports = {}
     topics: Mapping[str, Uuid] | None = None
     voters: dict[str, Mapping[int, Uuid]] = {}

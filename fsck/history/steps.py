@@ -23,6 +23,7 @@ from raft.log import Buffer
 from raft.snapshots import SnapshotWriter
 from storage.directory_names import DirectoryKind, marked_name
 from storage.files import Files
+from storage.journal.guard import read_guard
 from storage.leftovers import base_offsets_of
 from storage.segment import LOG, file_name
 
@@ -40,7 +41,8 @@ def apply_plan(
         _export(files, facts, plan, stray_name, now_ms)
     else:
         _keep(files, facts, plan, stray_name, now_ms)
-    _remove(files, facts.metadata_dir, OUTDATED_VOTER)
+    if not read_guard(files, facts.metadata_dir):  # A directory that the operator did not name may have a journal.
+        _remove(files, facts.metadata_dir, OUTDATED_VOTER)
 
 
 def _discard(files: Files, facts: NodeFacts, choice: HistoryChoice, stray_name: str) -> None:

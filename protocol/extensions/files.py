@@ -1,7 +1,7 @@
 """The names of the files that Barnabas adds to log directories, to the folders of logs, and to object stores.
 
-At the top level of a log directory, Barnabas adds only plain files. Apache Kafka ignores unknown files in a log
-directory, but refuses to start if it finds an unknown folder.
+Apache Kafka ignores unknown files in a log directory, but refuses to start if it finds an unknown folder. So Barnabas
+adds a folder there only while Kafka must not start.
 """
 
 from typing import Final
@@ -22,6 +22,10 @@ TIERED_STORE_ID_PREFIX: Final = ".barnabas-store-"
 The rest of the name is the cluster id.
 """
 RUN_STATE: Final = "barnabas-run.json"
+JOURNAL_FOLDER: Final = "barnabas.journal"
+KEPT_JOURNAL_PREFIX: Final = "kept-journal-"
+NEEDED_FEATURE_PREFIX: Final = "barnabas.needs."
+"""The name prefix of a folder with which a later release says that a log directory needs one of its features."""
 SEGMENT_MANIFEST: Final = "barnabas-segments"
 SCRUB_STATE: Final = "barnabas-scrub.json"
 WATCHED_GROUPS: Final = "barnabas-groups.json"

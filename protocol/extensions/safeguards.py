@@ -43,6 +43,7 @@ class Reason(StrEnum):
     SEGMENT_DAMAGED = "segment-damaged"
     REPLICAS_DIFFER = "replicas-differ"
     LEFTOVER_SEGMENT = "leftover-segment"
+    JOURNAL_DAMAGED = "journal-damaged"
     SCRUB_INCOMPLETE = "scrub-incomplete"
     DISK_FAILING = "disk-failing"
     TOMBSTONES_KEPT = "tombstones-kept"

@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 from tests.support.needs import needs
 
@@ -19,7 +20,7 @@ class DiskImage:
         self.path = path
         self.image = path.with_name(f"{path.name}.image")
         # Another mount namespace may still hold the image before the cut, which has the same UUID.
-        self._options = "loop,commit=300" if kind == "ext4" else "loop,nouuid"
+        self._options = "loop,nouuid" if kind == "xfs" else "loop,commit=300"
 
     def mount(self):
         _run("mount", "-o", self._options, self.image, self.path)
@@ -49,13 +50,16 @@ class DiskImage:
 
 
 @contextmanager
-def mounted_image(path, kind="ext4"):
+def mounted_image(path, kind="ext4", size_bytes=SIZE_BYTES):
     needs(os.geteuid() == 0 and os.path.exists("/dev/loop-control"), "needs root and loop devices")
     needs(shutil.which(f"mkfs.{kind}") is not None, f"needs mkfs.{kind}")
+    if shutil.which("modprobe"):
+        subprocess.run(["modprobe", "-q", kind], check=False)
+    needs(kind in Path("/proc/filesystems").read_text().split(), f"needs a kernel with {kind}")
     disk = DiskImage(path, kind)
     path.mkdir(parents=True, exist_ok=True)
     with disk.image.open("wb") as file:
-        file.truncate(SIZE_BYTES)
+        file.truncate(size_bytes)
     _run(f"mkfs.{kind}", "-q", disk.image)
     disk.mount()
     try:

@@ -200,6 +200,15 @@ def _remove_leftover(case: Case) -> Advice:
     )
 
 
+def _remove_kept_journal(case: Case) -> Advice:
+    prefix = shell_quote(case.subject.removesuffix(".txt"))
+    return advise(
+        f"check the disk of broker {case.broker} (dmesg). Other replicas have supplied the records, if there are any. "
+        "Then delete the kept files there",
+        f"rm {prefix}.*",
+    )
+
+
 def _scrub_again(case: Case) -> Advice:
     scrub = case.command("cluster", "scrub", names=(str(case.broker),))
     return advise(f"on broker {case.broker}, check the file's owner and permissions, and the disk (dmesg). Then", scrub)
@@ -268,6 +277,7 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], Advice]]]] = {
     Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
     Reason.REPLICAS_DIFFER: (Severity.CRITICAL, _keep_one_history),
     Reason.LEFTOVER_SEGMENT: (Severity.NOTE, _remove_leftover),
+    Reason.JOURNAL_DAMAGED: (Severity.WARNING, _remove_kept_journal),
     Reason.SCRUB_INCOMPLETE: (Severity.WARNING, _scrub_again),
     Reason.DISK_FAILING: (Severity.CRITICAL, _replace_disk),
     Reason.TOMBSTONES_KEPT: (Severity.WARNING, _return_replica),

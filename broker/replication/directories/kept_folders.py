@@ -2,7 +2,8 @@
 
 - folders that are named like partitions, but are not the node's own;
 - stray logs;
-- segment files that an earlier copy of a log has left behind.
+- segment files that an earlier copy of a log has left behind;
+- journals that could not be replayed completely.
 
 The operator is expected to move or remove the data. The node checks periodically whether the data is still there, and
 withdraws the report when it is gone.
@@ -23,6 +24,10 @@ _STRAY: Final = (
     "has other records; it is neither served nor deleted"
 )
 _LEFTOVER: Final = "an earlier copy had left this segment in the log's folder; it is neither served nor deleted"
+_JOURNAL: Final = (
+    "after a crash, the journal was damaged or outdated, so acknowledged records may be missing on this broker. This "
+    "file has the details, and the journal is kept beside it"
+)
 
 
 def report_kept_folders(directories: LogDirectories, safeguards: Safeguards) -> None:
@@ -30,10 +35,11 @@ def report_kept_folders(directories: LogDirectories, safeguards: Safeguards) -> 
     safeguards.replace(Reason.FOREIGN_FOLDER, foreign)
     safeguards.replace(Reason.STRAY_LOG, dict.fromkeys(directories.stray_directories, _STRAY))
     safeguards.replace(Reason.LEFTOVER_SEGMENT, dict.fromkeys(directories.leftover_files, _LEFTOVER))
+    safeguards.replace(Reason.JOURNAL_DAMAGED, dict.fromkeys(directories.kept_journals, _JOURNAL))
 
 
 async def check_kept_folders(directories: LogDirectories, safeguards: Safeguards, executor: Executor) -> None:
-    if directories.leftover_files:
+    if directories.leftover_files or directories.kept_journals:
         await executor.run(directories.find_leftover_files)
     if paths := [*directories.foreign_folders, *directories.stray_directories]:
         directories.forget_folders(await executor.run(directories.find_resolved, paths))

@@ -58,7 +58,7 @@ class SyncFastPath:
                 pool = self._pools[timer] = SyncPool(self._threads_max, self._on_synced)
             except OSError:
                 return False
-            timer.oldest_native_sync_s = pool.oldest_s
+            timer.native_sync_ages.append(pool.oldest_s)
         pool.start(file.fileno(), (replica, job, file, timer, replica.log.log_dir, self._monotonic()))
         return True
 
@@ -73,7 +73,7 @@ class SyncFastPath:
     def close(self) -> None:
         """Stops the sync threads. No sync may be running."""
         for timer, pool in self._pools.items():
-            timer.oldest_native_sync_s = None
+            timer.native_sync_ages.remove(pool.oldest_s)
             pool.close()
         self._pools.clear()
 

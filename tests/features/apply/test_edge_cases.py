@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from barnabas.testing import Broker, BrokerError
-from broker.environment.child_process import ENTRY
+from broker.environment.program import ENTRY
 from client.configs import BROKER, Resource, alter_configs
 from client.schemas.registry import Definition, Reference, Registry
 from client.topics import NewTopic, all_topics, create_topics
