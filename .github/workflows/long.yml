@@ -22,6 +22,7 @@ jobs:
           - incidents
           - simulation
           - disk-faults
+          - journal
           - cluster
           - setup
           - setup-sequences

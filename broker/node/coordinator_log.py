@@ -80,8 +80,8 @@ class CoordinatorLog:
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
     ) -> bool:
         replica = self._leader_replica(topic_partition, leader_epoch)
-        if replica.log.recovery_point < synced_offset:
-            self._replicas.request_flush(replica)
+        if replica.log.synced_end < synced_offset:
+            self._replicas.request_sync(replica)
             return False
         replica.delete_records(offset)
         return True

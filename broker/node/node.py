@@ -774,9 +774,12 @@ class Node:
         if not logs.is_loaded or self._fault is not None:
             if self.is_wired and self.is_broker and (logs.directories.offline or is_disk_failure(self._fault)):
                 await self.broker.run_state.withdraw()
+            if self.is_wired and self.is_broker:
+                await self.broker.replicas.journals.stop()
             logs.directories.release_locks()
             return
         await self.broker.replicas.finish_writes()
+        await self.broker.run_state.wait_until_written()
         if self._has_replicas:
             await self.broker.maintenance.checkpoint_high_watermarks()
         is_flushed = await logs.close(self.broker.lifecycle.broker_epoch)

@@ -7,7 +7,8 @@ prove that a log is complete:
 
 - An id of the page cache. If the next start finds the same id, there was no reboot or remount in between, so all
   unsynced writes are still there.
-- The topics that are synced before each acknowledgement. Their acknowledged records survive even a power failure.
+- The topics that are synced before each acknowledgement. Their acknowledged records survive even a power failure. While
+  the directory has a journal, they are listed with its id, and count only after its replay (`storage/journal`).
 
 A missing or unreadable file proves nothing. A failed disk may have dropped cached writes. So when any disk fails, the
 broker removes the file, and does not write it again during this run.
@@ -55,53 +56,13 @@ from storage.checkpoints import META_PROPERTIES
 from storage.directory import LogDirectory
 from storage.directory_names import parse_name
 from storage.mounts import is_other_file
+from storage.run_state import PendingRegistration, RunState, SyncedTopics, read_run_state
 
 logger = logging.getLogger(__name__)
 
 SYNC_TIMEOUT_S: Final = 30.0
 RETRY_S: Final = 1.0
 CRASHES_MAX: Final = 100
-
-
-class SyncedTopics(msgspec.Struct, frozen=True):
-    """The set of topics that are synced to disk before each acknowledgement.
-
-    If `by_default` is true, all topics are synced except those in `exceptions`. Otherwise only the topics in
-    `exceptions` are synced.
-    """
-
-    by_default: bool = False
-    exceptions: frozenset[str] = frozenset()
-
-    def __contains__(self, topic: str) -> bool:
-        return self.by_default != (topic in self.exceptions)
-
-
-class PendingRegistration(msgspec.Struct, frozen=True):
-    """Identifies a process that is about to register, and so does not know its broker epoch yet."""
-
-    incarnation: Uuid
-    page_cache_id: str | None
-
-
-class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The content of the run state file, which a running broker keeps in each log directory. After an unclean shutdown,
-    the next start uses it to tell which logs have lost no records."""
-
-    broker_epoch: int
-    page_cache_id: str | None
-    synced: SyncedTopics
-    damaged: tuple[TopicPartition, ...] = ()
-    """The logs in which an earlier startup of the broker found a loss of records.
-
-    That startup also repaired these logs, and a repair can erase the signs of the loss. So the loss is remembered here.
-    """
-    pending: PendingRegistration | None = None
-    crashes_ms: tuple[int, ...] = ()
-    """The times of the broker's most recent restarts after a crash. A clean shutdown empties the list.
-
-    These times are only reported. They do not affect which logs count as intact.
-    """
 
 
 _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
@@ -147,6 +108,8 @@ class RunStateFile:
         self._is_synced = is_synced
         self._broker_epoch: int | None = None
         self._written = SyncedTopics()
+        self._on_disk = SyncedTopics()
+        """Like `_written`, but for the executor's thread, which is ahead of the event loop."""
         self._previous: dict[str, RunState] = {}
         """The contents of the run state files that the broker's previous process has left, by log directory."""
         self._is_withdrawn = False
@@ -178,9 +141,8 @@ class RunStateFile:
 
     def _read_previous(self) -> None:
         for directory in self._directories.online:
-            with suppress(OSError, msgspec.DecodeError):
-                data = self._files.read_bytes(directory.file(RUN_STATE))
-                self._previous[directory.path] = msgspec.json.decode(data, type=RunState)
+            if (state := read_run_state(self._files, directory.path)) is not None:
+                self._previous[directory.path] = state
 
     async def find_intact_logs(self, image: MetadataImage, shortened: set[TopicPartition]) -> IntactLogs | None:
         """Returns the logs that provably lost no records, or None if the previous run left no usable run state file.
@@ -315,7 +277,15 @@ class RunStateFile:
                 await asyncio.sleep(RETRY_S)
         self._task = None
 
+    async def store_journals(self) -> bool:
+        """Writes and syncs the file again, after a directory has got its `journal_id`. Returns whether it has."""
+        broker_epoch = self._broker_epoch
+        return broker_epoch is not None and await self._executor.run(
+            lambda: self._write(broker_epoch, self._on_disk, True)
+        )
+
     def _write(self, broker_epoch: int, synced: SyncedTopics, is_durable: bool) -> bool:
+        self._on_disk = synced
         return self._write_states(lambda each: RunState(broker_epoch, self._page_cache_id(each), synced), is_durable)
 
     def _write_states(self, state_of: Callable[[LogDirectory], RunState], is_durable: bool) -> bool:
@@ -327,7 +297,9 @@ class RunStateFile:
             for directory in self._directories.online:
                 path = directory.file(RUN_STATE)
                 state = msgspec.structs.replace(state_of(directory), crashes_ms=self.crashes_ms)
-                data = msgspec.json.encode(state, order="deterministic")
+                if directory.journal_id is not None:  # One state without the id would make the journal stale.
+                    state = state.with_journal(directory.journal_id)
+                data = state.encode()
                 if is_durable:
                     self._files.write_atomically(path, data)
                 else:
@@ -342,6 +314,10 @@ class RunStateFile:
         self._broker_epoch = None
         if self._task is not None:
             self._task.cancel()
+
+    async def wait_until_written(self) -> None:
+        """Waits for a write that was under way when `stop` was called."""
+        await self._executor.run(lambda: None)
 
     def withdraw(self) -> asyncio.Future[None]:
         """Removes the run state file, and stops writing it for the rest of this run.

@@ -23,7 +23,6 @@ from typing import Final
 
 from broker.repair.peers import NoSourceError, Peers
 from broker.repair.sources import rank_sources
-from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from common.shielding import shield
@@ -153,6 +152,7 @@ class LogRepair:
             await self._close(segment)
             report = await self.verify(segment)
         if report.holes != list(segment.holes):
+            await self._manager.journals.release_closed(log, [segment])
             await self._change_on_thread(segment, lambda: self._set_holes(segment, report.holes))
             await self._store_manifest()
         if report.has_wrong_indexes:
@@ -195,7 +195,7 @@ class LogRepair:
         log = self._log
         clock = self._manager.clock
         await self._change(segment, lambda: log.roll(clock.wall_ms()) if segment.is_active else None)
-        if not await sync_replicas([self._replica], SYNC_TIMEOUT_S) or segment.is_active:
+        if not await self._manager.flush(self._replica, SYNC_TIMEOUT_S) or segment.is_active:
             raise LogChangedError
 
     def _set_holes(self, segment: Segment, holes: Sequence[Defect]) -> None:
@@ -473,6 +473,7 @@ class LogRepair:
         log = self._log
         clock = self._manager.clock
         await self._close(segment)
+        await self._manager.journals.release_closed(log, [segment])
         while log.segments_owner is not None and log.needs_repair:  # Such a pass ends within a second.
             await asyncio.sleep(PAUSE_S)
         await self._replica.wait_until_idle()  # Retention or the cleaner may be taking the segments on the thread.

@@ -6,6 +6,7 @@
     leader/             reads for fetches, fetch sessions, the purgatory, ISR changes
     follower/           replica fetchers
     directories/        log directories: flushes, retention, moves, slow and failed disks
+    journal/            syncs the small writes of many logs together
     compaction/         the log cleaner
 
 Log directories fail independently. Suppose that a directory holds a partition's only in-sync replica, and the operator

@@ -273,17 +273,30 @@ class ReplicaPublisher:
         if is_first:
             self._high_watermarks = await self._executor.run(self._read_high_watermarks)
         slicer = TimeSlicer(self._clock)
+        journals = self._manager.journals
         for topic_partition, topic_id in changes.deletes.items():
-            self._delete(topic_partition, topic_id)
+            # No replay would complete a log that is kept as stray.
+            is_kept = self._is_side_of_difference(topic_partition, topic_id)
+            async with journals.release([topic_partition] if is_kept else []):
+                self._delete(topic_partition, topic_id)
             await slicer.pause()
         if changes.followers and not self._manager.fetchers.is_loaded:
             await self._executor.run(self._manager.fetchers.load)
         missing: list[_LocalPartition] = []
+        reused: list[_LocalPartition] = []
         for topic_partition, info in (*changes.leaders.items(), *changes.followers.items()):
             wanted = _LocalPartition(topic_partition, info.topic_id, info.partition)
-            if not self._host_existing(wanted):
+            is_hosted = self._manager.find_by_id(info.topic_id, topic_partition.partition) is not None
+            if not is_hosted and journals.has_entries(topic_partition):
+                reused.append(wanted)  # An earlier log had its name. The other partitions need not wait for it.
+            elif not self._host_existing(wanted):
                 missing.append(wanted)
             await slicer.pause()
+        async with journals.release(wanted.topic_partition for wanted in reused):
+            for wanted in reused:
+                if not self._host_existing(wanted):
+                    missing.append(wanted)
+                await slicer.pause()
         if is_first:
             await self._mark_strays()
             self._high_watermarks = {}
@@ -485,7 +498,7 @@ class ReplicaPublisher:
         """
         manager = self._manager
         name = replica.topic_partition
-        async with self._lock:
+        async with manager.journals.release([name]), self._lock:
             while replica.is_writing:
                 await replica.change_log(lambda: None)
             old = replica.log

@@ -111,7 +111,7 @@ class RemovedTombstones:
         offset 500. If the follower later loses records and falls back below offset 500, it must copy the log again.
         """
         for key, each in self._removals.items():
-            if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
+            if each.is_copied and key in replicas and replicas[key].log.synced_end >= each.end_offset:
                 self._removals[key] = msgspec.structs.replace(each, is_copied=False)
 
     def forget_deleted_topics(self) -> None:

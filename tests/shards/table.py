@@ -13,6 +13,7 @@ LONG_SHARDS = {
     "incidents": ["tests/faults/incidents", "tests/faults/client_events/test_impaired_nodes.py"],
     "simulation": ["tests/faults/simulation", "tests/faults/elections", "tests/faults/fuzz"],
     "disk-faults": ["tests/faults/crash", "tests/faults/power", "tests/faults/repair"],
+    "journal": ["tests/faults/journal"],
     "cluster": ["tests/features/cluster"],
     "setup": ["tests/features/setup"],
     "setup-sequences": ["tests/features/setup/sequences"],

@@ -163,7 +163,7 @@ class PartitionAppend:
                 self.wait_queue, self.wait_offset = replica.high_watermark_waiters, end_offset
             else:
                 response.error_code = replica.state.acknowledgement
-        elif replica.settings.is_synced and replica.log.recovery_point < end_offset:
+        elif replica.settings.is_synced and replica.log.synced_end < end_offset:
             self.wait_queue, self.wait_offset = replica.sync_waiters, end_offset
 
     # Errors.

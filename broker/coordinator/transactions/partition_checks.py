@@ -151,7 +151,7 @@ class PartitionChecks:
                 return None
             if (start := find_open_transaction(replica, call.producer_id)) is not None:
                 found.append(start)
-            if call.syncs and replica.log.unflushed_messages > 0:
+            if call.syncs and replica.log.unsynced_messages > 0:
                 unsynced.append(replica)
         return asyncio.ensure_future(_after_sync(unsynced, found)) if unsynced else found
 

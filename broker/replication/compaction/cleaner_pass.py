@@ -110,6 +110,7 @@ class CleanerPass:
         try:
             segments = await self.replica.change_log(self._claim_segments)
             if segments:
+                await self._manager.journals.release_closed(self._log, segments)
                 result = await self._run(segments, cleaner_config, rate)
         finally:
             try:

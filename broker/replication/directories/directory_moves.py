@@ -33,6 +33,7 @@ from typing import Final, Protocol
 from broker.environment.environment import Clock, Executor
 from broker.metadata.registrations import is_reserved_directory
 from broker.replication.directories.checkpoints import CheckpointWriter
+from broker.replication.journal.journals import Journals
 from broker.replication.replica import Replica
 from broker.replication.throttles import ReplicationQuotas
 from protocol.errors import ApiError, ErrorCode, StorageError
@@ -71,6 +72,7 @@ class MoveHost(Protocol):
     clock: Clock
     directories: LogDirectories
     executor: Executor
+    journals: Journals
     quotas: ReplicationQuotas
 
     def find(self, topic: str, partition: int) -> Replica | None: ...
@@ -312,7 +314,9 @@ class DirectoryMoves:
             return False
         if await self._advance_start(move):
             return False
-        return await self._finish(move, move.future)
+        # The partition may have left the target directory only a moment ago.
+        await manager.journals.wait_until_voided(replica.topic_partition, move.path)
+        return move.is_wanted and await self._finish(move, move.future)
 
     async def _advance_start(self, move: _Move) -> bool:
         """Advances the future log's start offset to that of the current log, and checkpoints it. Deleted records then
@@ -492,7 +496,7 @@ def _copy_last(current: Log, future: Log, leader_epoch: int, now_ms: int, *, is_
     size = _copy(current, future, leader_epoch, now_ms, LAST_BYTES_MAX)
     if future.log_end_offset < current.log_end_offset or future.log_start_offset < current.log_start_offset:
         return False, size
-    if is_synced and future.recovery_point < current.recovery_point:
+    if is_synced and future.recovery_point < current.synced_end:
         # Records acknowledged as synced must stay so. Only the few since the last round are unsynced.
         future.flush(now_ms)
     for entry in current.leader_epochs.entries:

@@ -4,6 +4,9 @@ A round takes all logs that are waiting for a flush, and hands them to the direc
 arrive meanwhile are covered by the next round (group commit). A log is never in two rounds at once. A slow directory
 delays only its own logs. A failed sync is never retried: the directory goes offline.
 
+There are two kinds of request. `request_flush` must raise the log's recovery point. `request_sync` only needs its
+synced end, so if it has to wait for a running flush, it is offered to the journal again afterwards.
+
 There are three special cases:
 
 - Most flushes only sync one open file. They take a fast path (`sync_fast_path.py`), and wait for no other log.
@@ -16,7 +19,7 @@ There are three special cases:
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Final
@@ -27,6 +30,7 @@ from broker.replication.directories.sync_fast_path import SyncFastPath
 from broker.replication.leader.delayed import DelayedProduce
 from protocol.errors import ErrorCode, StorageError
 from storage.failures import TransientStorageError
+from storage.files import File
 from storage.flush import FlushJob
 
 if TYPE_CHECKING:
@@ -71,24 +75,84 @@ class _DirectoryQueue:
 
 
 class Flusher:
-    def __init__(self, executor: Executor, clock: Clock) -> None:
+    def __init__(
+        self,
+        executor: Executor,
+        clock: Clock,
+        repeat_sync: Callable[[Replica], None],
+        on_failure: Callable[[Replica, StorageError], None],
+    ) -> None:
+        """Creates the flusher. `repeat_sync` gets each `request_sync` that has had to wait for another flush.
+        `on_failure` gets each failed sync, also that of a stopped replica.
+        """
+        self._repeat_sync = repeat_sync
+        self._on_failure = on_failure
         self._executor = executor
         self._clock = clock
         self._loop = asyncio.get_running_loop()
         self._queues: dict[str, _DirectoryQueue] = {}
         self._again: set[Replica] = set()
         """The replicas that need another flush when their running flush is done."""
+        self._must_flush: set[Replica] = set()
+        """The replicas with a `request_flush` whose flush has not begun yet."""
+        self._job_counts: dict[Replica, int] = {}
+        """The running jobs of each replica. They include jobs for a log that was truncated or moved since."""
+        self._syncing_file: set[Replica] = set()
+        self._observers: dict[Replica, list[asyncio.Future[bool]]] = {}
+        """The callers that wait for the end of a replica's next flush. They get False if it has failed."""
         self._running: set[asyncio.Future[list[_Result]]] = set()
         self.durations = DurationHistogram()
         """How long syncs took, including their wait for the thread."""
         self._fast_path = SyncFastPath(executor, clock, SYNC_THREADS, self._on_result)
 
-    def request(self, replica: Replica, up_to: int | None = None) -> None:
+    def request_sync(self, replica: Replica, up_to: int | None = None) -> None:
         """Syncs the log up to `up_to` (by default, its end), and then calls the replica's `on_sync`."""
         path = replica.log.log_dir
         queue = self._queues.get(path) or self._queues.setdefault(path, _DirectoryQueue(path))
         queue.waiting[replica] = None if replica in queue.waiting else up_to
         self._schedule_round(queue)
+
+    def request_flush(self, replica: Replica, up_to: int | None = None) -> None:
+        """Like `request_sync`, but never leaves the work to the journal."""
+        self._must_flush.add(replica)
+        self.request_sync(replica, up_to)
+
+    async def flush_to(self, replica: Replica, offset: int) -> bool:
+        """Flushes a log until its recovery point has reached `offset`. Returns False if a flush fails or is postponed,
+        or if the log is stopped, moved or truncated.
+        """
+        log, truncations = replica.log, replica.log.truncations
+        while replica.log is log and log.truncations == truncations and log.failure is None and not replica.is_stopped:
+            if log.recovery_point >= offset:
+                return True
+            self.request_flush(replica)
+            if not await self._observe(replica):
+                break
+        return False
+
+    async def sync_file(self, replica: Replica, file: File) -> None:
+        """Syncs one segment file of a log that cannot be flushed. Raises OSError.
+
+        No flush of the replica runs meanwhile: of two syncs on one descriptor, only one would report an error.
+        """
+        self._syncing_file.add(replica)
+        try:
+            while replica in self._job_counts:
+                await self._observe(replica)
+            await self._executor.lane(f"{replica.log.log_dir}:sync", SYNC_THREADS).run(file.sync)
+        finally:
+            self._syncing_file.discard(replica)
+            self._repeat_if_wanted(replica)
+
+    def _observe(self, replica: Replica) -> asyncio.Future[bool]:
+        future: asyncio.Future[bool] = self._loop.create_future()
+        self._observers.setdefault(replica, []).append(future)
+        return future
+
+    def _notify(self, replica: Replica, *, has_succeeded: bool) -> None:
+        for future in self._observers.pop(replica, ()):
+            if not future.done():
+                future.set_result(has_succeeded)
 
     async def finish(self) -> None:
         """Waits for the running flushes.
@@ -147,31 +211,39 @@ class Flusher:
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:
-            return None
-        if log.log_dir != queue.path:
-            self.request(replica, up_to)
+            self._must_flush.discard(replica)
+            self._notify(replica, has_succeeded=False)
+        elif log.log_dir != queue.path:
+            self.request_sync(replica, up_to)
         elif replica.is_writing:
-            replica.when_idle(partial(self._flush_alone, replica, up_to))
-        elif log.is_flushing:
+            replica.when_idle(partial(self._flush_alone, queue, replica, up_to))
+        elif log.is_flushing or replica in self._syncing_file:
             self._again.add(replica)
         else:
-            return log.flush_begin(up_to)
+            self._must_flush.discard(replica)
+            job = log.flush_begin(up_to)
+            if job is None:
+                self._notify(replica, has_succeeded=True)
+            else:
+                self._job_counts[replica] = self._job_counts.get(replica, 0) + 1
+            return job
         return None
 
-    def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
+    def _flush_alone(self, queue: _DirectoryQueue, replica: Replica, up_to: int | None) -> None:
         """Flushes one log by itself, as soon as a write to that log has ended.
 
         Logs are normally flushed together in rounds. A round has to skip a log that is being written at that moment. On
         a slow disk, a busy log is being written almost all the time, and later rounds would skip it too. So a skipped
         log is flushed by this method instead.
         """
-        log = replica.log
-        if log.failure is not None or replica.is_stopped:
+        job = self._begin_flush(queue, replica, up_to)
+        if job is None or self._fast_path.try_start(replica, job):
             return
-        if log.is_flushing:
-            self._again.add(replica)
-        elif (job := log.flush_begin(up_to)) is not None:
-            self._start(self._executor.lane(log.log_dir), [[(replica, job)]], None)
+        # The directory's own thread would sync one log at a time, and its queued writes would wait for each.
+        if job.only_syncs_batches:
+            self._start(self._executor.lane(f"{queue.path}:sync", SYNC_THREADS), [[(replica, job)]], None)
+        else:
+            self._start(self._executor.lane(queue.path), [[(replica, job)]], None)
 
     def _start(
         self, lane: Executor, groups: list[list[_Flush]], queue: _DirectoryQueue | None
@@ -219,6 +291,8 @@ class Flusher:
 
     def _on_result(self, replica: Replica, job: FlushJob, error: Exception | None, duration_s: float) -> None:
         self.durations.add(duration_s)
+        if (count := self._job_counts.pop(replica)) > 1:
+            self._job_counts[replica] = count - 1
         if error is None:
             replica.when_idle(partial(self._take_back, replica, job))
         else:
@@ -229,22 +303,29 @@ class Flusher:
         if not isinstance(error, StorageError):
             error = StorageError(log.log_dir, f"syncing {log.topic_partition}: {error!r}")
         replica.storage_failed(error)
+        self._notify(replica, has_succeeded=False)
         if isinstance(error, TransientStorageError):
             replica.when_idle(lambda: log.flush_postponed(job))
-            self._loop.call_later(DISK_FULL_RETRY_S, self.request, replica)
+            self._loop.call_later(DISK_FULL_RETRY_S, self.request_flush, replica)
         else:
+            self._on_failure(replica, error)
             self._repeat_if_wanted(replica)  # The log that failed may have been replaced by one in another directory.
 
     def _take_back(self, replica: Replica, job: FlushJob) -> None:
         replica.log.flush_done(job, self._clock.wall_ms())
         if not replica.is_stopped:
             replica.on_sync()
+        if self._observers:
+            self._notify(replica, has_succeeded=True)
         self._repeat_if_wanted(replica)
 
     def _repeat_if_wanted(self, replica: Replica) -> None:
         if replica in self._again:
             self._again.remove(replica)
-            self.request(replica)
+            if replica in self._must_flush:
+                self.request_sync(replica)
+            else:
+                self._repeat_sync(replica)
 
 
 def _split(flushes: list[_Flush], threads: int) -> list[list[_Flush]]:
@@ -256,13 +337,13 @@ async def sync_replicas(replicas: Iterable[Replica], timeout_s: float) -> bool:
     """Syncs the logs up to their present ends. Returns False if a sync fails, a replica loses its leadership, or the
     timeout passes.
     """
-    unsynced = [each for each in replicas if each.log.unflushed_messages > 0]
+    unsynced = [each for each in replicas if each.log.unsynced_messages > 0]
     if not unsynced:
         return True
     errors: list[ErrorCode] = []
     delayed = DelayedProduce(asyncio.get_running_loop(), timeout_s)
     for replica in unsynced:
         delayed.wait_for(replica.sync_waiters, replica.log.log_end_offset, errors.append)
-        replica.request_flush()
+        replica.request_sync()
     await delayed.future
     return not any(errors)

@@ -15,7 +15,6 @@ from typing import Final
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
 from broker.environment.time_slicing import compute_in_slices, group_by, slices
-from broker.replication.directories.flusher import sync_replicas
 from broker.replication.directories.kept_folders import KEPT_FOLDERS_CHECK_S, check_kept_folders
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -160,7 +159,7 @@ class LogMaintenance:
         # One log at a time, because requests that wait for a sync share the flusher's rounds with these.
         for replica in sorted(sizes, key=sizes.__getitem__, reverse=True):
             if (excess > 0 or replica.log.has_unchecked_data) and not replica.is_stopped:
-                await sync_replicas([replica], SYNC_INTERVAL_S)
+                await self._manager.flush(replica, SYNC_INTERVAL_S)
             excess -= sizes[replica]
         self._manager.checkpoints.write(path, [each.log for each in sizes])
 

@@ -139,7 +139,7 @@ class CopiedProducers:
         if (progress := self._progress.get(state)) is not None:
             progress.producer_count = len(state.producers)
         if forgotten_count:
-            replica.request_flush()
+            self._host.request_flush(replica)
         if has_confirmed and is_current():
             self._host.checkpoints.write(log.log_dir, [log])
 

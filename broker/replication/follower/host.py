@@ -11,6 +11,7 @@ from broker.environment.timeouts import Timeouts
 from broker.replication.directories.checkpoints import CheckpointWriter
 from broker.replication.directories.slow_directories import SlowDirectories
 from broker.replication.follower.lost_leaders import LostLeaders
+from broker.replication.journal.journals import Journals
 from broker.replication.removed_tombstones import RemovedTombstones
 from broker.replication.replica import Replica
 from broker.replication.throttles import ReplicationQuotas
@@ -26,6 +27,7 @@ class FollowerHost(Protocol):
     clock: Clock
     directories: LogDirectories
     failure_throttle: LogThrottle
+    journals: Journals
     lost_leaders: LostLeaders
     quotas: ReplicationQuotas
     remote_tier: RemoteTier | None
@@ -34,4 +36,5 @@ class FollowerHost(Protocol):
     timeouts: Timeouts
 
     def request_flush(self, replica: Replica) -> None: ...
+    def request_sync(self, replica: Replica) -> None: ...
     def run_in_order(self, log_dir: str, job: Callable[[], None]) -> asyncio.Future[None]: ...

@@ -126,7 +126,7 @@ class ReplicaFetcher:
     def _on_added(self, replica: Replica) -> None:
         self._last_came_s = self._clock.monotonic()
         if replica.settings.is_synced:
-            self._manager.request_flush(replica)
+            self._manager.request_sync(replica)
         self._wake()
 
     def remove(self, replica: Replica) -> None:
@@ -139,7 +139,7 @@ class ReplicaFetcher:
             if not self._fast.on_synced():
                 self._wake()
         elif self.machine.is_unsynced(key):
-            self._manager.request_flush(replica)  # The sync began before the last append, or a segment was rolled.
+            self._manager.request_sync(replica)  # The sync began before the last append, or a segment was rolled.
 
     def on_start_stored(self, replica: Replica) -> None:
         if self.machine.start_moved((replica.topic_id, replica.topic_partition.partition)):
@@ -258,7 +258,7 @@ class ReplicaFetcher:
             if not replica.settings.is_synced:
                 self.machine.synced(state.key)
             elif not replica.log.is_flushing:
-                self._manager.request_flush(replica)
+                self._manager.request_sync(replica)
         while self.machine.awaits_sync and (left_s := end_s - self._clock.monotonic()) > 0:
             await self._pause(left_s)
         if self._has_copied_backlog:
@@ -515,11 +515,16 @@ class ReplicaFetcher:
                 partition_log.log_end_offset,
             )
         try:
-            await self._lower_checkpoint(replica, cut)
-            if self.machine.is_current(state):
-                await replica.truncate_as_follower(
-                    cut.offset, state.leader_epoch, is_whole=cut.is_whole, remote=cut.remote
-                )
+            await replica.wait_until_idle()
+            # Even an empty log needs a release to start over, because its new segment can take a deleted one's path.
+            changes_files = cut.is_whole or cut.offset < replica.log.log_end_offset
+            # The release comes first, because its checkpoints raise the recovery point.
+            async with self._manager.journals.release([replica.topic_partition] if changes_files else []):
+                await self._lower_checkpoint(replica, cut)
+                if self.machine.is_current(state):
+                    await replica.truncate_as_follower(
+                        cut.offset, state.leader_epoch, is_whole=cut.is_whole, remote=cut.remote
+                    )
         except (ApiError, StorageError) as error:
             if self._manager.failure_throttle.is_due(replica.topic_partition, self._clock.monotonic()):
                 logger.error("%s cannot be truncated: %s", replica.topic_partition, error)

@@ -191,6 +191,11 @@ class NodeSamples:
             samples.add("kafka_log_logmanager_logdirectoryoffline", directory in offline, path)
         flushes = node.broker.replicas.flush_durations
         self._earlier.add_quantiles(samples, "kafka_log_logflushstats_logflushrateandtimems", flushes, flushes.count)
+        journals = node.broker.replicas.journals.stats
+        samples.add("barnabas_journal_writes_total", journals.rounds)
+        samples.add("barnabas_journal_entries_total", journals.entries)
+        samples.add("barnabas_journal_written_bytes_total", journals.written_bytes)
+        samples.add("barnabas_journal_checkpoints_total", journals.checkpoints)
         cleaner_samples(node.broker.log_cleaner, node.directories.directories, samples, self._clock.wall_ms())
         if node.broker.telemetry is not None:
             subscriptions, pushed = node.broker.telemetry

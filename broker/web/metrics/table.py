@@ -278,7 +278,15 @@ barnabas_broker_impaired | gauge | | Barnabas
 kafka_log_logflushstats_logflushrateandtimems | gauge | quantile | LogFlushStats LogFlushRateAndTimeMs
     Milliseconds that flushing a log took, over the last five minutes.
 kafka_log_logflushstats_logflushrateandtimems_count | untyped | | LogFlushStats LogFlushRateAndTimeMs
-    How often a log was flushed.
+    How often a log was flushed, or a journal synced.
+barnabas_journal_writes_total | counter | | Barnabas
+    The synced writes to the journals. Each covers the latest batches of any number of partitions.
+barnabas_journal_entries_total | counter | | Barnabas
+    How often a journal has synced a partition's latest batches, instead of a flush of its log.
+barnabas_journal_written_bytes_total | counter | | Barnabas
+    The bytes that were written to the journals, with their padding.
+barnabas_journal_checkpoints_total | counter | | Barnabas
+    How often the logs in one half of a journal were flushed, so that it could be used again.
 kafka_server_brokermetadatametrics_last_applied_record_offset | gauge | | broker-metadata-metrics last-applied-record-offset
     The offset of the last metadata record that this broker has applied.
 kafka_server_brokermetadatametrics_last_applied_record_timestamp | gauge | | broker-metadata-metrics last-applied-record-timestamp

@@ -1,4 +1,4 @@
-"""Synced writes stay on the fast path, and share their hand-overs to a thread."""
+"""Without a journal, synced writes stay on the fast path, and share their hand-overs to a thread."""
 
 import asyncio
 from unittest.mock import patch
@@ -17,6 +17,7 @@ from tests.support.loop_executor import LoopExecutor
 from tests.support.virtual_cluster import DATA
 
 PARTITIONS = 20
+WITHOUT_JOURNAL = DURABLE | {"barnabas.journal.enable": "false"}
 
 
 async def produce(cluster, partitions=range(PARTITIONS), acks=-1):
@@ -32,7 +33,7 @@ def spy(owner, name):
 
 
 def test_new_logs_are_flushed_on_many_threads_and_share_the_sync_of_their_parent():
-    cluster = PowerCluster(1, DURABLE)
+    cluster = PowerCluster(1, WITHOUT_JOURNAL)
 
     async def test():
         await cluster.create("wide", *[[1]] * PARTITIONS)
@@ -49,7 +50,7 @@ def test_new_logs_are_flushed_on_many_threads_and_share_the_sync_of_their_parent
 
 
 def test_a_write_does_not_wait_for_the_slow_sync_of_another_log():
-    cluster = PowerCluster(1, DURABLE)
+    cluster = PowerCluster(1, WITHOUT_JOURNAL)
 
     async def test():
         await cluster.create("wide", [1], [1])
@@ -80,7 +81,7 @@ def prepare_batch(cluster):
 @pytest.mark.parametrize("acks", [1, -1])
 @pytest.mark.parametrize(("sync_s", "threads"), [(0.0, 1), (0.02, flusher.SYNC_THREADS)])
 def test_one_round_syncs_all_partitions_before_the_response(acks, sync_s, threads):
-    cluster = PowerCluster(1, DURABLE)
+    cluster = PowerCluster(1, WITHOUT_JOURNAL)
 
     async def test():
         await cluster.create("wide", *[[1]] * PARTITIONS)

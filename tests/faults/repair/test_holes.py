@@ -76,6 +76,7 @@ async def test_a_lost_middle_segment_is_never_skipped(cluster, state, ending):
 @on_cluster(1, DURABLE)
 async def test_a_replica_whose_end_is_unknown_takes_no_appends(cluster):
     await cluster.fill()
+    await asyncio.sleep(5)  # Until its checkpoint, the journal would repair the damage.
     await cluster.damage("killed", lambda: cluster.folder(1).change(-1, lambda data: data[:700] + bytes(800)))
     for state in ("running", "stopped", "killed"):
         await cluster.damage(state, lambda: None)

@@ -5,12 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from broker.metadata.raft_log import DIRECTORY_NAME
+from protocol.extensions.files import JOURNAL_FOLDER
 from storage.log_folders import foreign_names
 from tests.faults.simulation.check import Check
 from tests.support.files_check import damage_in
 
 if TYPE_CHECKING:
     from tests.faults.simulation.world import World
+
+
+def _is_lost_page(machine, finding) -> bool:
+    """Unsynced pages may survive behind a lost one. fsck cannot know that nobody has seen their records."""
+    return machine.disk.has_lost_inner_page(finding.path, finding.position)
 
 
 class FileCheck(Check):
@@ -28,7 +34,8 @@ class FileCheck(Check):
                 self._checked[machine.id] = machine.lives
                 self.world.counts["files checked"] += 1
                 for finding in damage_in(machine.disk, machine.directories):
-                    self.violation(f"{machine}, after life {machine.lives}: {finding}")
+                    if not _is_lost_page(machine, finding):
+                        self.violation(f"{machine}, after life {machine.lives}: {finding}")
                 self._check_names(machine)
 
     def _check_names(self, machine) -> None:
@@ -36,5 +43,5 @@ class FileCheck(Check):
         for directory in machine.directories:
             for path in machine.disk.file_paths(directory):
                 folder, _, name = path.removeprefix(f"{directory}/").partition("/")
-                if name and folder != DIRECTORY_NAME and foreign_names([name]):
+                if name and folder not in (DIRECTORY_NAME, JOURNAL_FOLDER) and foreign_names([name]):
                     self.violation(f"{machine} has written {path}, which it takes for a foreign file")

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final
 
-from broker.environment.environment import Environment
+from broker.environment.environment import Environment, JournalOptions
 from broker.environment.errors import StartupError
 from broker.node.formatting import FormatOptions, format_directories
 from broker.node.node import Node
@@ -28,6 +28,10 @@ from tests.support.node_in_memory import Disk
 
 BUGS: Final = (AssertionError, AttributeError, KeyError, IndexError, TypeError)
 """The exceptions of a node that no disk or network fault can cause."""
+
+
+TINY_JOURNAL: Final = JournalOptions(file_bytes=128 << 10, rounds_max=4, checkpoint_interval_s=3.0, erase_after_s=20.0)
+"""Its files fill up under load, and yet entries stay live long enough to meet faults."""
 
 
 class MachineRandom:
@@ -79,6 +83,7 @@ class Machine:
         self.is_damaged = False
         """A fault has damaged one of its files, and nobody has repaired it yet."""
         self.slowness = Slowness(0.002)
+        self.journal = TINY_JOURNAL
         self.rate = 1.0
         self.store: SimulatedStore | None = None
         self.lives = 0
@@ -188,6 +193,7 @@ class Machine:
         self._network.host(self.host).is_up = True
         life = self.life = Life(f"node-{self.id}.{self.lives}", self.host, self.rate, self._rng.randrange(-2000, 2000))
         self.disk.on_death = lambda: self._died(with_power=True)
+        self.disk.keeps_any_pages = self.properties.get("log.flush.interval.messages") == "1" and self.lives % 2 == 1
         self.is_started = False
         self._loop.live(life, self._run(life))
 
@@ -195,7 +201,7 @@ class Machine:
         clock = LifeClock(self._loop, life)
         self.disk.now_ms = clock.wall_ms()
         executor = LoopExecutor(self._rng, self.slowness)
-        environment = Environment(clock, self._random, self.disk, executor)
+        environment = Environment(clock, self._random, self.disk, executor, journal=self.journal)
         if self.store is not None:
             environment = environment._replace(new_store_client=partial(self.store.new_client, host=self.host))
         node = Node(self._config, environment, gateway=None)

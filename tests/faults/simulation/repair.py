@@ -8,6 +8,7 @@ import random
 from commands.fsck.node_plan import plan_node
 from fsck.checks.directory import check_directories
 from fsck.checks.findings import Finding, Findings
+from fsck.journals import replay_directories
 from fsck.metadata_check import check_metadata_log
 from fsck.repairs.archive import Archive, archive_name
 from fsck.repairs.directory import run_repair
@@ -19,6 +20,7 @@ from tests.faults.simulation.machine import Machine, MachineRandom
 def run_fsck(machine, rng, now_ms, *, is_only_replica=False):
     """Runs `barnabas fsck --repair`. Returns its plan, and the steps that failed."""
     disk, directories = machine.disk, machine.directories
+    replay_directories(disk, directories, ["barnabas"])
     findings: list[Finding] = []
     reports = check_directories(disk, directories, Findings(findings.append), check_metadata_log=check_metadata_log)
     plan = plan_node(

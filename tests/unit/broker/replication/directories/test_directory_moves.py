@@ -641,7 +641,7 @@ async def test_a_sync_of_the_log_before_that_fails_leaves_nobody_waiting(
     location."""
     replica, flusher = replica_of(node), node.replicas._flusher
     requested: list[Replica] = []
-    monkeypatch.setattr(flusher, "request", requested.append)
+    monkeypatch.setattr(flusher, "request_sync", requested.append)
     await fill(client, 1)
     job = replica.log.flush_begin()
     assert job is not None

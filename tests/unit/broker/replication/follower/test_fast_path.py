@@ -110,12 +110,12 @@ async def test_a_synced_write_is_acknowledged_after_the_followers_sync(cluster, 
     await write(cluster, 3)
     before, held, flusher = fast_fetches(cluster), [], cluster.nodes[2].replicas._flusher
     with monkeypatch.context() as patch:
-        patch.setattr(flusher, "request", held.append)
+        patch.setattr(flusher, "request_sync", held.append)
         writing = asyncio.create_task(write(cluster, 1))
         leader = cluster.replica(1, "t")
         await until(lambda: held and leader.log.recovery_point == leader.state.followers[3].log_end_offset == 4)
         assert fast_fetches(cluster) == before and leader.log.high_watermark == 3 and not writing.done()
-    flusher.request(held[0])
+    flusher.request_sync(held[0])
     await writing
     assert fast_fetches(cluster) == before + 1
 

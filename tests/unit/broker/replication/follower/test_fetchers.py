@@ -378,13 +378,13 @@ async def test_a_follower_counts_what_it_has_synced(cluster: MiniCluster, monkey
     async with connected(cluster.nodes[1]) as client:
         await write(client, "t", b"x")
         with monkeypatch.context() as patch:
-            patch.setattr(flusher, "request", lambda replica, up_to=None: held.append(replica))
+            patch.setattr(flusher, "request_sync", lambda replica, up_to=None: held.append(replica))
             waiting = asyncio.create_task(produce(client, "t", batch(b"y"), timeout_ms=NEVER_MS))
             await until(lambda: cluster.ends("t") == {1: 2, 2: 2, 3: 2} and held, "all have it")
             await until(lambda: cluster.replica(1, "t").state.followers[3].log_end_offset == 2, "one has synced it")
             assert cluster.replica(1, "t").state.followers[2].log_end_offset == 1
             assert cluster.replica(1, "t").log.high_watermark == 1
-        flusher.request(held[0])
+        flusher.request_sync(held[0])
         assert (await waiting).error_code == ErrorCode.NONE
     assert cluster.replica(2, "t").log.recovery_point == 2
 
