@@ -15,7 +15,7 @@ from protocol import exchange
 from tests.packaging.programs import ROOT, commit_all, run
 from tests.shards.table import NAMES as SHARDS
 from tests.support.needs import needs, needs_docker, needs_tool
-from tests.support.releases import PREVIOUS_RELEASE, resolve_commit
+from tests.support.releases import PREVIOUS_RELEASE, read_files, resolve_commit
 
 
 def test_the_chart_and_the_manual_have_the_version_of_the_package():
@@ -36,6 +36,18 @@ def test_the_previous_release_of_the_tests_is_that_of_the_changelog():
     # The commit of a release cannot name itself, so it still names the release before it.
     assert version in (released[:2] if __version__ == released[0] else released[:1])
     assert version == OLDEST_COMPATIBLE_RELEASE
+
+
+@pytest.mark.extended
+def test_the_changelog_names_the_commit_of_each_earlier_release():
+    """Users need it to upgrade through that release."""
+    commits = {}
+    for version, details in re.findall(r"(?m)^## (\d\S+)(.*)", (ROOT / "CHANGELOG.md").read_text()):
+        if version != __version__:  # The commit of a release cannot name itself.
+            [commits[version]] = re.findall(r"commit (\w+)\)", details)
+    for version, commit in commits.items():
+        assert f'__version__ = "{version}"' in read_files(commit, "common/version.py", "barnabas/__init__.py")
+    assert resolve_commit(commits[OLDEST_COMPATIBLE_RELEASE]) == PREVIOUS_RELEASE
 
 
 @pytest.mark.parametrize(
