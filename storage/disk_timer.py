@@ -27,6 +27,9 @@ SYNCS_KEPT: Final = 15
 SYNCS_MIN: Final = 3
 MEDIAN_WINDOW_S: Final = 60.0
 LONGEST_WINDOW_S: Final = 10.0
+LONG_WAIT_S: Final = 0.5
+LONG_WAITS_FOR_S: Final = 61.0
+"""Writes must wait long for this time before that is reported, so that a busy minute is not."""
 
 
 class DiskTimer:
@@ -45,6 +48,9 @@ class DiskTimer:
         function call to every sync.
         """
         self._longest = -math.inf, 0.0
+        self._long_waits: deque[float] = deque(maxlen=SYNCS_KEPT)
+        """The latest waits of writes for their syncs, since the last short one. Only the event loop uses these."""
+        self._long_waits_since_s = self._last_wait_s = -math.inf
         self.native_sync_ages: list[Callable[[], float]] = []
         """For each pool of the C extension, a callback that returns the age in seconds of its oldest running sync.
 
@@ -80,6 +86,23 @@ class DiskTimer:
         if duration_s >= self._longest_s(now_s):
             self._longest = now_s, duration_s
 
+    def add_wait(self, now_s: float, duration_s: float) -> None:
+        """Notes how long a write has waited for its sync, including its wait for other syncs."""
+        started_s = now_s - duration_s
+        if duration_s < LONG_WAIT_S or started_s - self._last_wait_s > LONGEST_WINDOW_S:
+            self._long_waits.clear()
+        if duration_s >= LONG_WAIT_S:
+            if not self._long_waits:
+                self._long_waits_since_s = started_s
+            self._long_waits.append(duration_s)
+        self._last_wait_s = now_s
+
+    def _lasting_wait_s(self, now_s: float) -> float:
+        is_lasting = self._last_wait_s - self._long_waits_since_s >= LONG_WAITS_FOR_S
+        if not (self._long_waits and is_lasting) or now_s - self._last_wait_s > MEDIAN_WINDOW_S:
+            return 0.0
+        return sorted(self._long_waits)[len(self._long_waits) // 2]
+
     def _longest_s(self, now_s: float) -> float:
         ended_s, duration_s = self._longest
         return duration_s if now_s - ended_s < LONGEST_WINDOW_S else 0.0
@@ -105,6 +128,7 @@ class DiskTimer:
             stalled_ms=int(stalled_s * 1000),
             median_sync_ms=round(median_s * 1000, 3),
             longest_sync_ms=round(self._longest_s(now_s) * 1000, 3),
+            lasting_wait_ms=round(self._lasting_wait_s(now_s) * 1000),
         )
 
 

@@ -271,7 +271,7 @@ DISK_SLOW: Final = _declare(
     "disk-slow",
     Area.DISKS,
     Urgency.WARNING,
-    "Syncs take long, and synced writes wait for them.",
+    "Syncs take long, or there are more than the disk can do, and synced writes wait for them.",
     impact=Impact.NODE_DEGRADED,
     headline="the disk of {host} is slow",
     alerts="DiskSlow",

@@ -421,6 +421,7 @@ tests:
     input_series:
       - {series: 'barnabas_log_directory_pending_io_seconds{job="barnabas", instance="n1", logDirectory="/data"}', values: "5x20 90x20"}
       - {series: 'barnabas_log_directory_sync_seconds{job="barnabas", instance="n1", logDirectory="/data"}', values: "0.2x20 5x20"}
+      - {series: 'barnabas_log_directory_sync_wait_seconds{job="barnabas", instance="n2", logDirectory="/data"}', values: "0x10 3 0x8 3x20"}
       - {series: 'barnabas_peer_unreachable_seconds{job="barnabas", instance="n1", peer="2", listener="CLIENTS"}', values: "3x20 60x20"}
       - {series: 'barnabas_broker_impaired{job="barnabas", instance="n1"}', values: "0x20 1x20"}
       - {series: 'barnabas_listener_certificate_invalid{job="barnabas", instance="n1"}', values: "0x20 1x20"}
@@ -447,7 +448,11 @@ tests:
           - exp_labels: {severity: warning, job: barnabas, instance: n1, logDirectory: /data}
             exp_annotations:
               summary: "A disk of n1 is slow"
-              description: "Most syncs in /data take a second or more, and synced writes wait for them."
+              description: "Writes to /data wait a second or more for their syncs; `barnabas doctor` says what helps."
+          - exp_labels: {severity: warning, job: barnabas, instance: n2, logDirectory: /data}
+            exp_annotations:
+              summary: "A disk of n2 is slow"
+              description: "Writes to /data wait a second or more for their syncs; `barnabas doctor` says what helps."
       - {eval_time: 19m, alertname: ListenerUnreachable}
       - eval_time: 38m
         alertname: ListenerUnreachable

@@ -173,12 +173,12 @@ groups:
           summary: "A disk of {{ $labels.instance }} hangs"
           description: "A write or sync in {{ $labels.logDirectory }} does not end; see `dmesg` there."
       - alert: DiskSlow
-        expr: barnabas_log_directory_sync_seconds >= 1
+        expr: barnabas_log_directory_sync_seconds >= 1 or barnabas_log_directory_sync_wait_seconds >= 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A disk of {{ $labels.instance }} is slow"
-          description: "Most syncs in {{ $labels.logDirectory }} take a second or more, and synced writes wait for them."
+          description: "Writes to {{ $labels.logDirectory }} wait a second or more for their syncs; `barnabas doctor` says what helps."
       - alert: ListenerUnreachable
         expr: max without (instance, pod) (barnabas_peer_unreachable_seconds) >= 9
         for: 3m

@@ -77,6 +77,20 @@ def _of_disk(disk: DiskHealth, broker: Broker, snapshot: Snapshot) -> Iterator[F
             ),
             subject,
         )
+    elif disk.lasting_wait_ms >= SLOW_SYNC_MS:
+        yield Finding(
+            kinds.DISK_SLOW,
+            Severity.WARNING,
+            f"{name} is overloaded: for over a minute, writes have waited {disk.lasting_wait_ms / 1000:.1f} s for "
+            f"their syncs, although one sync takes only {disk.median_sync_ms:.0f} ms",
+            advise(
+                "give the volume more IOPS or throughput, or let producers write to fewer partitions at a time. "
+                "Without a journal, each partition needs its own sync (internals/journal.md in the manual). Check "
+                f"the disk's load on {broker.host}",
+                "iostat -x 5",
+            ),
+            subject,
+        )
 
 
 def _of_listener(found: UnreachableListener, snapshot: Snapshot) -> Finding:

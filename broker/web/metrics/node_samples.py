@@ -220,6 +220,7 @@ def health_samples(node: Node, samples: Samples) -> None:
     for disk in status.report.disks:
         samples.add("barnabas_log_directory_pending_io_seconds", disk.pending_ms / 1000, disk.path)
         samples.add("barnabas_log_directory_sync_seconds", disk.median_sync_ms / 1000, disk.path)
+        samples.add("barnabas_log_directory_sync_wait_seconds", disk.lasting_wait_ms / 1000, disk.path)
     for each in status.report.listeners:
         if each.should_be_reachable:
             samples.add("barnabas_peer_unreachable_seconds", (each.failing_ms or 0) / 1000, str(each.node), each.name)

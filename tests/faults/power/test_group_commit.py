@@ -99,3 +99,27 @@ def test_one_round_syncs_all_partitions_before_the_response(acks, sync_s, thread
         assert {cluster.leader_log("wide", each).log_end_offset for each in range(PARTITIONS)} == {3}
 
     cluster.run(test)
+
+
+@pytest.mark.parametrize(("busy_s", "is_reported"), [(55, False), (75, True)])
+def test_a_node_reports_writes_that_wait_for_their_turn_for_over_a_minute(busy_s, is_reported):
+    cluster = PowerCluster(1, WITHOUT_JOURNAL)
+
+    async def test():
+        await cluster.create("wide", [1])
+        await produce(cluster, [0])
+        node, end_s = cluster.running[0], cluster.loop.now + busy_s
+        begin_round = flusher.Flusher._begin_round
+
+        def begin_late(*arguments):
+            asyncio.get_running_loop().call_later(2, begin_round, *arguments)
+
+        with patch.object(flusher.Flusher, "_begin_round", begin_late):
+            while cluster.loop.now < end_s:
+                await produce(cluster, [0])
+        disk = node._logs.timers[DATA].describe(busy_s)
+        assert (disk.lasting_wait_ms >= 2000) == is_reported and disk.median_sync_ms < 100
+        await cluster.longest_write_s("wide", for_s=3)
+        assert not node._logs.timers[DATA].describe(busy_s).lasting_wait_ms
+
+    cluster.run(test)

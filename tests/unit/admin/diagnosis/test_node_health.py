@@ -23,6 +23,8 @@ def with_closed_port(role, failing_ms=9000, was_reached=True):
     [
         ({"pending_ms": 9000, "stalled_ms": 9000}, ["disk-hangs"]),
         ({"median_sync_ms": 3000}, ["disk-slow"]),
+        ({"median_sync_ms": 5, "lasting_wait_ms": 2000}, ["disk-slow"]),
+        ({"median_sync_ms": 5, "lasting_wait_ms": 600}, []),
         ({"pending_ms": 12_000, "longest_sync_ms": 12_000, "median_sync_ms": 900}, []),
     ],
 )
