@@ -30,7 +30,7 @@ from config.property_file import FileProperty, read_properties
 from config.sasl_variables import sasl_settings
 from config.scram_users import initial_scram_users
 from config.single_node import COMPLETED_KEYS, DATA_DIRECTORY, is_single_node, single_node_settings
-from config.synced_writes import FLUSH_MESSAGES, keeps_kafka_default
+from config.synced_writes import FLUSH_MESSAGES
 from config.variables import (
     LONE_NODE,
     SOURCE,
@@ -88,8 +88,8 @@ def load_node_config(
 
     If `environ` is None, no environment variables are read. `at_port` has the settings implied by `--port`. `derived`
     has the KEY=VALUE settings for one node of `serve --processes`, which override all others. If `is_for_serving` is
-    true, a key that has no effect causes a warning. With `syncs_by_default`, a node without a file syncs its writes
-    (see `synced_writes.py`).
+    true, a key that has no effect causes a warning. With `syncs_by_default`, the node syncs its writes unless a
+    setting says otherwise (`synced_writes.py`).
     """
     settings = _Settings()
     ignored = frozenset(insecure_ignore)
@@ -102,8 +102,8 @@ def load_node_config(
         settings.set_data_dir(data_dir)
     if at_port is not None:
         settings.set_port(at_port, file)
-    if syncs_by_default and file is None:
-        settings.add_synced_writes(environ or {})
+    if syncs_by_default:
+        settings.add_synced_writes()
     settings.derive_listeners()
     if "process.roles" not in settings.texts:
         if environ is not None and environ.get(LONE_NODE):
@@ -219,8 +219,8 @@ class _Settings:
         if METRICS_PORT not in self.texts:
             self._set(METRICS_PORT, settings[METRICS_PORT], BUILT_IN)
 
-    def add_synced_writes(self, environ: Mapping[str, str]) -> None:
-        if not keeps_kafka_default(self.texts, environ):
+    def add_synced_writes(self) -> None:
+        if FLUSH_MESSAGES not in self.texts:
             self._set(FLUSH_MESSAGES, "1", BUILT_IN)
 
     def derive_listeners(self) -> None:

@@ -65,7 +65,7 @@ class Node(ServerProcess):
         return self.properties
 
     def command(self) -> list[str]:
-        return [*BARNABAS, "serve", "--no-environment", str(self.write_properties())]
+        return [*BARNABAS, "serve", "--no-environment", "--no-durable", str(self.write_properties())]
 
     def connect(self) -> closing[Client]:
         client = Client(self.port, "aged")

@@ -24,7 +24,7 @@ from tests.support.apache_kafka import LOGS_ERRORS, MEASURED
 from tests.support.certificates import Authority
 from tests.support.kafka_peer import QUICK, kafka_libs, logger_jar
 from tests.support.key_stores import key_store, properties_of
-from tests.support.launcher import BARNABAS, ServerProcess
+from tests.support.launcher import BARNABAS, ServerProcess, choose_unsynced_flags
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -89,7 +89,7 @@ class _Node(Process):
             self._serve = ["java", *options, *class_path, "kafka.Kafka"]
         else:
             self.checkout, self.storage_tool = checkout, BARNABAS
-            self._serve = [*program, "serve", "--no-environment"]
+            self._serve = [*program, "serve", "--no-environment", *choose_unsynced_flags(checkout)]
 
     def settings(self) -> dict[str, str]:
         return {**self._properties, "log.dirs": str(self.data)}

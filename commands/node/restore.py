@@ -192,9 +192,8 @@ def run(options: argparse.Namespace) -> int:
         sys.stderr.write(f"barnabas: cannot restore from {location}: {escape_lines(str(error))}\n")
         return FAILED
     # A dedicated controller has no logs to which these settings apply.
-    lacking = find_lacking_settings(configs[0].original, result.header.known_settings if configs[0].is_broker else {})
-    if lacking.safer.keys() == {FLUSH_MESSAGES} and _syncs_by_default(options, configs[0]):
-        lacking = lacking._replace(safer={}, for_start={})
+    known_settings = result.header.known_settings if configs[0].is_broker else {}
+    lacking = find_lacking_settings({FLUSH_MESSAGES: "1", **configs[0].original}, known_settings)  # As `serve` does.
     if lacking.safer:
         warn(lacking.warning)
     if result.retention_risk:
@@ -224,15 +223,6 @@ def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
     from broker.process.processes import process_configs
 
     return [config for config, _ in process_configs(load, options.processes)]
-
-
-def _syncs_by_default(options: argparse.Namespace, config: NodeConfig) -> bool:
-    """Whether `serve` is sure to sync this node's writes without being asked."""
-    from config.synced_writes import CONTAINER_VARIABLES, keeps_kafka_default
-
-    # The image names a container's variables only for `serve`, so any of these may be one.
-    environ = {**os.environ, CONTAINER_VARIABLES: " ".join(os.environ)}
-    return options.config is None and not keeps_kafka_default(config.original, environ)
 
 
 def _has_default_address(options: argparse.Namespace, config: NodeConfig) -> bool:

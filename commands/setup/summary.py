@@ -16,6 +16,7 @@ from commands.setup.environment_file import read_variables
 from commands.setup.installation import Installation
 from commands.setup.node_options import WATCH_PREFIX
 from commands.setup.node_settings import ADMIN_USER, NodeSpec, is_loopback, load_config
+from config.synced_writes import FLUSH_MESSAGES, NEVER
 from protocol.native import MISSING, native
 from storage.files import sync_all
 
@@ -47,14 +48,14 @@ def describe_host(installation: Installation, node: NodeSpec) -> list[str]:
 
 
 def _describe_disk(installation: Installation, node: NodeSpec) -> list[str]:
-    if load_config(installation).original.get("log.flush.interval.messages") != "1":
+    if load_config(installation).original.get(FLUSH_MESSAGES, "1") != "1":
         return ["Disk      Writes are not synced, so a power failure can lose the newest records."]
     sync_s = measure_sync_s(node.data)
     rate = float(f"{1 / sync_s:.2g}")
     return [
         f"Disk      A sync takes {sync_s * 1000:.2f} ms here, and each write waits for one. A producer that waits for",
         f"          every record writes at most {rate:,.0f} records per second; batches share a sync. To opt out and",
-        "          risk the newest records in a power failure, remove log.flush.interval.messages from",
+        f"          risk the newest records in a power failure, set {FLUSH_MESSAGES}={NEVER} in",
         f"          {installation.server_settings}, and restart the node.",
     ]
 

@@ -3,11 +3,6 @@
 set -eu
 # PID 1 inherits orphaned processes, such as those of a health check that has timed out. They stay zombies unless it reaps them.
 if [ $$ = 1 ] && command -v tini > /dev/null; then exec tini -- sh "$0" "$@"; fi
-case "${1-} ${2-}" in 'serve '* | 'barnabas serve')
-    # As note_container_variables of node.sh, before this script adds a variable.
-    BARNABAS_CONTAINER_VARIABLES=$(bash -c 'echo "${!KAFKA_*}"')
-    export BARNABAS_CONTAINER_VARIABLES
-esac
 if [ "$*" = serve ] && ! env | grep -Eq '^KAFKA_(CFG_)?(PROCESS_ROLES|ZOOKEEPER_CONNECT|(ADVERTISED_)?(LISTENERS|HOST_NAME))=.'; then
     # An unconfigured node must be reachable from outside its container. Explicit settings are left unchanged.
     export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092

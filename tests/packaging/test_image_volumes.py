@@ -78,9 +78,9 @@ def test_a_new_node_does_not_start_in_the_anonymous_volume_that_hides_the_users(
 
 @pytest.mark.parametrize("command", ["serve", "/etc/kafka/docker/run"])
 @pytest.mark.parametrize(
-    ("variable", "is_synced"), [("KAFKA_CONSOLE_PORT=-1", True), ("KAFKA_NUM_PARTITIONS=2", False)]
+    ("variable", "is_synced"), [("KAFKA_NUM_PARTITIONS=2", True), ("KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9", False)]
 )
-def test_the_image_syncs_unless_it_has_a_variable_of_kafka(command, variable, is_synced):
+def test_the_image_syncs_unless_a_variable_turns_that_off(command, variable, is_synced):
     output = image_script(f"""
         env=({variable})
         begin log {command}

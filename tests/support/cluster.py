@@ -11,7 +11,7 @@ from pathlib import Path
 from protocol.ids import uuid_to_string
 from tests.support.files_check import assert_sound
 from tests.support.kafka_peer import java_command, logger_jar
-from tests.support.launcher import ServerProcess
+from tests.support.launcher import ServerProcess, choose_unsynced_flags
 from tests.support.netns import Network
 from tests.support.ports import free_ports
 from tests.support.raft_simulation import directory_id
@@ -92,7 +92,8 @@ class ClusterNode(ServerProcess):
 
     def command(self) -> list[str]:
         on_host = [] if self.cluster.network is None else self.cluster.network.run_in(self.id)
-        serve = [sys.executable, "-m", self.module, "serve", "--no-environment", *self.flags]
+        unsynced = [] if "--durable" in self.flags else choose_unsynced_flags(self.checkout)
+        serve = [sys.executable, "-m", self.module, "serve", "--no-environment", *unsynced, *self.flags]
         return [*on_host, *(self.kafka_command() if self.is_kafka else serve), str(self.properties_file)]
 
     launch = ServerProcess.spawn

@@ -164,3 +164,8 @@ def is_listening(host: str, port: int) -> bool:
     except OSError:
         return False
     return True
+
+
+def choose_unsynced_flags(checkout):
+    """Returns the flags with which `serve` syncs only if a setting asks for it. Before 0.10.0, it needed none."""
+    return ["--no-durable"] if Path(checkout, "config/synced_writes.py").exists() else []

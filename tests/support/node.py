@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.files_check import assert_sound
-from tests.support.launcher import BARNABAS, ServerProcess
+from tests.support.launcher import BARNABAS, ServerProcess, choose_unsynced_flags
 from tests.support.launcher import ROOT as ROOT
 from tests.support.launcher import NodeFailedError as NodeFailedError
 from tests.support.ports import free_ports
@@ -23,11 +23,6 @@ TEST_PROPERTIES = {
     "metrics.port": "0",
     "barnabas.disk.reserved.bytes": "1048576",  # The directories of a test run stay until it ends.
 }
-
-
-def _has_no_durable(checkout: Path) -> bool:
-    """Releases before 0.10.0 lack that option, and do not sync by default."""
-    return Path(checkout, "config/synced_writes.py").exists()
 
 
 class BarnabasNode(ServerProcess):
@@ -49,7 +44,7 @@ class BarnabasNode(ServerProcess):
         overrides = {"listeners": f"PLAINTEXT://127.0.0.1:{self.port},CONTROLLER://127.0.0.1:0", **self.properties}
         arguments = [f"--override={key}={value}" for key, value in overrides.items()]
         data = [] if "log.dirs" in self.properties else ["--data", str(self.data)]
-        unsynced = ["--no-durable"] * (not self.syncs_by_default and _has_no_durable(self.checkout))
+        unsynced = [] if self.syncs_by_default else choose_unsynced_flags(self.checkout)
         return [*BARNABAS, "serve", *data, *unsynced, *arguments]
 
     @property

@@ -18,8 +18,11 @@ from config.definition import ConfigError
 from config.keys import BROKER_KEYS
 from config.retention_hold import HELD, RETENTION_MS, is_held
 from config.safest_values import COMPARED_KEYS, DURABILITY_KEYS, RETENTION_KEYS, list_synonyms, read_value
+from config.synced_writes import FLUSH_MESSAGES
 
 CHECKED_KEYS: Final = (HELD, *COMPARED_KEYS)
+_OWN_KEY: Final = "barnabas.transaction.sync.enable"
+"""One of the compared settings that every node of Barnabas reports, and Apache Kafka does not."""
 _MIN_ISR: Final = "min.insync.replicas"
 
 
@@ -29,7 +32,11 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         yield from _find_difference(
             snapshot, key, kinds.RETENTION_DIFFERS, "one can delete data that another would keep"
         )
+    # Apache Kafka is much slower with syncs, and does not need them to agree with the other nodes.
+    has_kafka = any(FLUSH_MESSAGES in each.configs and _OWN_KEY not in each.configs for each in snapshot.brokers)
     for key in (*DURABILITY_KEYS, _MIN_ISR):
+        if has_kafka and key.startswith("log.flush."):
+            continue
         yield from _find_difference(snapshot, key, kinds.DURABILITY_DIFFERS, "a failure can lose more records on some")
 
 

@@ -20,7 +20,7 @@ fullnameOverride: ""
 clusterDomain: cluster.local
 
 # Syncs records to disk before they are acknowledged, so that a power failure of all hosts loses none.
-# A log.flush.* interval in config or extraEnv takes precedence.
+# log.flush.interval.messages in config or extraEnv takes precedence.
 durable: true
 
 # Additional broker settings, such as log.retention.hours: 72. Quote numbers of more than 15 digits.

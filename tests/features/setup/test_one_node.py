@@ -168,7 +168,9 @@ def test_empty_disk_founds_no_cluster_and_is_restored(nodes, tmp_path):
     (tmp_path / "backup").mkdir()
     node.init()
     node.run("produce", "orders", "one")
-    edited = node.file.read_text().replace("log.flush.interval.messages=1\n", "# Mine\nnum.partitions = 4\n")
+    edited = node.file.read_text().replace(
+        "log.flush.interval.messages=1\n", "# Mine\nlog.flush.interval.messages = 4\n"
+    )
     node.file.write_text(edited)
     url = f"file://{tmp_path}/backup"
     assert "Writes are not synced" in node.init("--backup", url)

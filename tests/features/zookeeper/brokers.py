@@ -46,7 +46,7 @@ class OldBroker(BarnabasNode):
 
     def command(self) -> list[str]:
         self.properties_file.write_text(as_properties(self.properties))
-        return [*BARNABAS, "serve", str(self.properties_file)]
+        return [*BARNABAS, "serve", "--no-durable", str(self.properties_file)]
 
     @property
     def identity(self) -> MetaProperties:

@@ -82,8 +82,8 @@ def node_properties(pod: str, settings: Settings, password: str, host_ip: str) -
         "share.coordinator.state.topic.replication.factor": replicas,
         "share.coordinator.state.topic.min.isr": min_isr,
     }
-    if settings["is_durable"]:
-        found["log.flush.interval.messages"] = 1
+    # The value is always written, because an older image has another default.
+    found["log.flush.interval.messages"] = 1 if settings["is_durable"] else 2**63 - 1
     if has_tls(settings):
         found |= KEY_STORE | TRUST_STORE
     if has_sasl(settings):

@@ -83,14 +83,13 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- range until (get (dict "single" 1 "combined" 3 "dedicated" .Values.controllers.replicas) .Values.layout | int) }}
 {{- $controllers = append $controllers (printf "%s%s-%d" $name ($isDedicated | ternary "-controller" "") .) }}
 {{- end }}
-{{- $flushKeys := list . "log.flush.interval.messages" "log.flush.interval.ms" "log.flush.scheduler.interval.ms" }}
 {{- dict
   "domain" (include "barnabas.domain" .)
   "controllers" $controllers
   "is_dedicated" $isDedicated
   "replication_factor" (include "barnabas.brokerCount" . | int | min 3)
   "protocol" (include "barnabas.protocol" .)
-  "is_durable" (and (.Values.durable | default false) (empty (include "barnabas.setsKey" $flushKeys)))
+  "is_durable" (ne (toString .Values.durable) "false")
   "has_acls" .Values.auth.acls
   "super_users" .Values.auth.superUsers
   "external" (.Values.external.enabled | ternary (pick .Values.external "type" "host" "firstNodePort") nil)

@@ -44,7 +44,7 @@ STREAMS = {"group.protocol": "streams", "producer.transaction.timeout.ms": "1200
 
 def start_barnabas(node: ApacheKafka) -> None:
     """Replaces Apache Kafka. `node` keeps working, because it only manages a process."""
-    node.spawn(command=[*BARNABAS, "serve", str(node.properties_file), "--no-environment"])
+    node.spawn(command=[*BARNABAS, "serve", str(node.properties_file), "--no-environment", "--no-durable"])
     node.await_ready()
 
 

@@ -125,6 +125,13 @@ def test_doctor_warns_if_the_effect_of_the_nodes_settings_differs(first, second,
     assert [each.kind for each in found if each.severity is Severity.WARNING] == kinds
 
 
+def test_doctor_advises_no_syncs_for_apache_kafka():
+    snapshot = running_with({"log.flush.interval.messages": "1"}, {})
+    kafka = snapshot.brokers[1]
+    kafka.configs = {key: value for key, value in kafka.configs.items() if not key.startswith("barnabas.")}
+    assert "durability-differs" not in [each.kind for each in findings(snapshot)]
+
+
 @pytest.mark.parametrize(
     ("edits", "stored", "is_reported"),
     [

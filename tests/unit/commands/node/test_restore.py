@@ -86,9 +86,10 @@ def test_the_printed_command_ignores_acls_only_on_loopback(run, tmp_path, option
     [
         ("", {}, False),
         ("", {"KAFKA_METRICS_HOST": "127.0.0.1"}, False),
-        ("", {"KAFKA_NUM_PARTITIONS": "3"}, True),
-        ("--override log.flush.interval.ms=1000", {}, True),
-        ("--config server.properties", {}, True),
+        ("", {"KAFKA_NUM_PARTITIONS": "3"}, False),
+        ("--override log.flush.interval.ms=1000", {}, False),
+        ("--config server.properties", {}, False),
+        ("--override log.flush.interval.messages=1000", {}, True),
     ],
 )
 def test_a_node_that_syncs_by_default_gets_no_warning_of_unsynced_writes(
@@ -106,7 +107,7 @@ def test_a_node_that_syncs_by_default_gets_no_warning_of_unsynced_writes(
     assert main(["restore", saved(backup, tmp_path), "--read-only", "--data", "data", *options.split()]) == 0
     output = capsys.readouterr()
     assert ("It needs: log.flush.interval.messages=1" in output.err) == warns
-    assert ("--override log.flush.interval.messages=1" in output.out) == warns
+    assert "log.flush.interval.messages" not in output.out
 
 
 def test_all_nodes_of_serve_processes_are_restored_together(url, run, tmp_path):

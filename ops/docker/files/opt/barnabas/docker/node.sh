@@ -57,7 +57,6 @@ become_service() {
 configure_node() {
     run_commands
     read_debezium_variables
-    note_container_variables
     if any_of KAFKA_{,CFG_}ZOOKEEPER_CONNECT; then
         if is_zookeeper_here "${KAFKA_ZOOKEEPER_CONNECT:-$KAFKA_CFG_ZOOKEEPER_CONNECT}"; then
             export BARNABAS_LONE_NODE=yes
@@ -75,12 +74,6 @@ configure_node() {
     check_data
     guard_lost_volume
     run_init_scripts
-}
-
-# A container that is configured with Kafka's variables keeps Kafka's default of unsynced writes. So the node must tell
-# the user's variables from those that these scripts add. A start script may configure twice; the first list stays.
-note_container_variables() {
-    export BARNABAS_CONTAINER_VARIABLES=${BARNABAS_CONTAINER_VARIABLES-${!KAFKA_*}}
 }
 
 # Runs the user's scripts once, as bitnami/kafka does. Most start a background process that creates topics when the node
