@@ -45,7 +45,8 @@ class Load:
             try:
                 headers = {"confluent-accept-unknown-properties": "true"}
                 status, answer = registry.ask("POST", f"/subjects/{subject}/versions", body, headers)
-                registry.ask("PUT", f"/config/{subject}", {"compatibility": "FULL"})  # The cleaner gets work.
+                level = ("FULL", "BACKWARD")[number % 2]
+                registry.ask("PUT", f"/config/{subject}", {"compatibility": level})  # The cleaner gets work.
             except OSError, http.client.HTTPException:
                 self.failures += 1
                 continue
