@@ -15,7 +15,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from admin.broker_calls import call_brokers
-from admin.revocation import ADMIN_USER, REGISTRY_USER
+from admin.revocation import ADMIN_USER, REGISTRY_USER, describe_fate_of_connections
 from client.client import LOADED_S, Client
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from common.listing import some_of
@@ -221,6 +221,7 @@ def describe_lockouts(client: Client, users: Collection[str], *, is_deletion: bo
     found = list_if_permitted(client) if users else None
     if found is None:
         return []
+    login = client.scram_login
     names = set(users)
     applications = group_applications(
         each
@@ -232,7 +233,12 @@ def describe_lockouts(client: Client, users: Collection[str], *, is_deletion: bo
     if more := applications[APPLICATIONS_NAMED:]:
         owners = some_of(sorted({each.user for each in more}))
         lines.append(f"{pluralize(len(more), 'more application')} of {owners} {effect}")
-    return lines + found.gaps
+    lines += found.gaps
+    if is_deletion and lines:
+        lines.append(describe_fate_of_connections(client))
+    if is_deletion and login is not None and login.name in names:
+        lines.append(f"{login.name} is the login that you are using. You will not be able to log in with it again")
+    return lines
 
 
 def _is_of_registry(connection: ClientConnection) -> bool:

@@ -1,8 +1,9 @@
-"""Safety checks for deleting a user or replacing its password, in a cluster that `barnabas init` has set up."""
+"""Safety checks for deleting a user or replacing its password."""
 
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from admin.ineffective_settings import TIMEOUT_S
@@ -46,6 +47,23 @@ def describe_open_sessions(client: Client) -> list[str]:
         return []
     remedy = f"set {REVOCATION_KEY}=true in its server.properties, and run `barnabas service restart`"
     return [f"open connections to node {some_of(keeping)} keep their permissions: {remedy}"]
+
+
+def describe_fate_of_connections(client: Client) -> str:
+    """Says whether the brokers close the open connections of a deleted user."""
+    try:
+        with client.timeout(TIMEOUT_S):
+            nodes = sorted(client.retry(client.view).nodes)
+            settings = client.map_by_key(partial(_describe, client), nodes)
+    except ClientError as error:
+        return f"It is unknown whether the open connections will be closed, which needs {REVOCATION_KEY}=true: {error}"
+    keeping = [node for node in nodes if (settings[node].get(REVOCATION_KEY) or "").lower() != "true"]
+    if not keeping:
+        return "The open connections will be closed"
+    return (
+        f"The open connections to broker {some_of(keeping)} will not be closed, and keep their permissions until they "
+        f"reconnect. Only a Barnabas node with {REVOCATION_KEY}=true closes them"
+    )
 
 
 def _describe(client: Client, node: int) -> dict[str, str | None]:

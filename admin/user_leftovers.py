@@ -13,15 +13,15 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from admin.acl_rules import Rule, build_acls, describe_rules, find_rules
+from admin.acl_rules import Rule, describe_rules, find_rules
 from admin.acl_syntax import covers
 from admin.diagnosis.open_access import allows_without_acl
 from admin.ineffective_settings import TIMEOUT_S
 from admin.quotas import format_entity, format_quota
-from client.acls import EVERYTHING, Entry, Pattern, delete_all_acls, describe_acls
+from client.acls import EVERYTHING, Entry, Pattern, describe_acls
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnsupportedApiError
-from client.quotas import Entity, alter_quotas, describe_quotas
+from client.quotas import Entity, describe_quotas
 from config.authorizer import ALLOW_EVERYONE
 from protocol.acls import WILDCARD, Operation, Permission
 from protocol.errors import ErrorCode
@@ -39,23 +39,13 @@ class Leftovers(NamedTuple):
     """A sentence about each thing that cannot be removed, with the reason."""
 
     def describe(self) -> list[str]:
-        """Returns a line for everything that `remove` removes."""
+        """Returns a line for everything that can be removed."""
         quotas = (
             f"quota {format_entity(entity)} {key}={format_quota(value)}"
             for entity, values in self.quotas
             for key, value in values.items()
         )
         return [*(f"ACL {line}" for line in describe_rules(self.rules)), *sorted(quotas)]
-
-    def remove(self, client: Client) -> None:
-        """Call this once the user's passwords are deleted. Raises ClientError."""
-        try:
-            for entity, values in self.quotas:
-                alter_quotas(client, entity, {}, values)
-            if self.rules:
-                delete_all_acls(client, build_acls(self.rules, self.user))
-        except ClientError as error:
-            raise ClientError(f"The user was deleted, but not all of its ACLs and quotas: {error}") from error
 
 
 def find_leftovers(client: Client, users: Collection[str]) -> list[Leftovers]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Self
 
 from client.advice import command, start_advice
 from protocol.errors import ErrorCode
@@ -15,10 +15,28 @@ DENIED: Final = frozenset(
     }
 )
 """The error codes for a missing permission on the cluster, a topic or a group."""
+UNKNOWN_OUTCOME: Final = "The outcome is unknown, and the change may still take effect"
+_CHANGING_OPERATIONS: Final = ("create", "delete", "alter", "alter-configs")
 
 
 class ClientError(Exception):
     """A request failed. The message names the request, the node and the cause."""
+
+    is_outcome_unknown = False
+    """Whether a change was sent and timed out. The message then says so."""
+    is_partly_done = False
+    """Whether earlier requests of the same action have succeeded. The message then says which."""
+
+    @property
+    def may_have_changed(self) -> bool:
+        """Whether the cluster may have changed despite this error."""
+        return self.is_outcome_unknown or self.is_partly_done
+
+    def mark_outcome_unknown(self) -> Self:
+        if not self.is_outcome_unknown:
+            self.is_outcome_unknown = True
+            self.args = (f"{UNKNOWN_OUTCOME}. {self}",)
+        return self
 
 
 class UnreachableError(ClientError):
@@ -95,6 +113,8 @@ class RefusedError(ClientError):
         super().__init__(
             f"No right to {self.missing_permission}" if self.missing_permission else message or message_of(code)
         )
+        if code == ErrorCode.REQUEST_TIMED_OUT and operation in _CHANGING_OPERATIONS:
+            self.mark_outcome_unknown()
 
     @property
     def is_retriable(self) -> bool:

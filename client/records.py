@@ -47,7 +47,10 @@ def delete_records(
     except UnreachableError as error:
         if isinstance(error, ThrottledError) or not unavailable:
             raise
-        refused |= {each: RefusedError(ErrorCode.REQUEST_TIMED_OUT, str(why)) for each, why in unavailable.items()}
+        for partition, cause in unavailable.items():
+            refused[partition] = RefusedError(ErrorCode.REQUEST_TIMED_OUT, str(cause))
+            if error.is_outcome_unknown:
+                refused[partition].mark_outcome_unknown()
     return begins, refused
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 if TYPE_CHECKING:
     import ssl
 
+    from credentials.exchange import ScramLogin
     from credentials.expiry import Expiry
     from credentials.sasl_login import Login
     from credentials.stores import Properties, ReadFile, Stores
@@ -111,6 +112,11 @@ class Outgoing:
         other = Outgoing()
         other.protocol, other._context, other._login = self.protocol, self._context, login
         return other
+
+    @property
+    def scram_login(self) -> ScramLogin | None:
+        """The user and mechanism, if the login is with a SCRAM password."""
+        return getattr(self._login, "scram", None)
 
     def tls(self) -> ssl.SSLContext | None:
         """Returns the TLS context; None for plaintext."""

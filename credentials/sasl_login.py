@@ -80,6 +80,7 @@ class SaslLogin:
         `draw` must return fresh random bytes, for SCRAM nonces.
         """
         self._source: BearerSource | None = None
+        self.scram: ScramLogin | None = None
         self._asks_others = mechanism == "GSSAPI"
         self.client = self._new_client(sasl, mechanism, draw, now_ms)
 
@@ -97,6 +98,7 @@ class SaslLogin:
             module = sasl.module(mechanism)
             is_token = module.options.get(TOKEN_AUTH, "").lower() == "true"
             login = ScramLogin(SCRAM_MECHANISMS[mechanism], *_name_and_password(module), is_token=is_token)
+            self.scram = None if is_token else login
             return lambda host: ScramClient(login, as_text(draw()))
         if mechanism == "OAUTHBEARER":
             from credentials.bearer_source import BearerSource

@@ -125,6 +125,7 @@ class Transport:
         """
         request = _Request(method, path, None if body is None else json.dumps(body).encode(), headers)
         until_s, retry = time.monotonic() + self._timeout_s, 0
+        may_have_effect = False
         while True:
             failures: dict[Endpoint, _Failure] = {}
             for endpoint in self._endpoints:
@@ -132,13 +133,15 @@ class Transport:
                 if not isinstance(outcome, _Failure):
                     return outcome
                 failures[endpoint] = outcome
-                if method == "DELETE" and outcome.may_have_effect:  # A second one could delete another version.
-                    raise _error_of(failures)
+                may_have_effect |= outcome.may_have_effect and _is_change(method, path)
+                if method == "DELETE" and may_have_effect:  # A second one could delete another version.
+                    raise _error_of(failures).mark_outcome_unknown()
                 self._demote(endpoint)
             waits = [each.retry_after_s for each in failures.values() if each.is_temporary]
             wait_s = max(self._access.http.backoff_before(retry), min(waits, default=0.0))
             if not waits or retry >= self._access.http.retries or time.monotonic() + wait_s >= until_s:
-                raise _error_of(failures)
+                error = _error_of(failures)
+                raise error.mark_outcome_unknown() if may_have_effect else error
             self._sleep(wait_s)
             retry += 1
 
@@ -253,6 +256,14 @@ class Transport:
     @cached_property
     def _tls(self) -> ssl.SSLContext:
         return self._access.tls()
+
+
+def _is_change(method: str, path: str) -> bool:
+    """Looking up a schema and testing its compatibility use POST too, but change nothing."""
+    if method != "POST":
+        return method != "GET"
+    parts = path.partition("?")[0].split("/")
+    return parts[1] == "subjects" and parts[3:] == ["versions"]
 
 
 def _error_of(failures: Mapping[Endpoint, _Failure]) -> ClientError:

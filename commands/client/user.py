@@ -30,7 +30,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     listing = add_action(actions, "list", list_users, "list users, their SCRAM mechanisms and who is connected")
     add_names(listing, "user", "a name, or a pattern (default: all)", count="*")
 
-    create = add_action(actions, "create", create_user, "create a user with a password")
+    create = add_action(actions, "create", create_user, "create a user with a password", asks=True)
     create.add_argument("--mechanism", type=str.upper, choices=_MECHANISMS, help="the mechanism (default: both)")
     password = add_action(actions, "password", change_password, "change a user's password")
     for each in (create, password):
@@ -71,13 +71,21 @@ def list_users(options: argparse.Namespace) -> int:
 
 
 def create_user(options: argparse.Namespace) -> int:
+    from admin.user_changes import DEFAULT_MECHANISMS, may_be_half_created
     from client.users import describe_passwords
 
     with client_of(options) as client:
-        if options.name in describe_passwords(client, [options.name]):
+        present = describe_passwords(client, [options.name]).get(options.name, {})
+        if may_be_half_created(present) and not options.mechanism:
+            confirm(
+                f"User {options.name} already exists, but has only a {DEFAULT_MECHANISMS[0]} password, as after an "
+                "interrupted creation. Replace that password, and complete the user?",
+                options.yes,
+            )
+        elif present:
             change = command("user", "password", names=[options.name])
             raise ClientError(f"User {options.name} already exists: `{change}` changes its password")
-        _set_password(client, options, [options.mechanism] if options.mechanism else _MECHANISMS)
+        _set_password(client, options, [options.mechanism] if options.mechanism else DEFAULT_MECHANISMS)
     show([{"user": options.name, "result": "created"}], _RESULTS, output_format(options))
     if options.name.startswith("User:"):
         warn(f"the prefix is part of this user's name, so the ACLs of the principal {options.name} do not apply to it")
@@ -101,10 +109,10 @@ def change_password(options: argparse.Namespace) -> int:
 
 def delete_users(options: argparse.Namespace) -> int:
     from admin.connections import describe_lockouts
-    from admin.revocation import check_not_built_in, describe_open_sessions
+    from admin.revocation import check_not_built_in
+    from admin.user_changes import delete_user
     from admin.user_leftovers import find_leftovers
-    from client.users import alter_passwords, describe_passwords
-    from protocol.sasl.scram import MECHANISMS
+    from client.users import describe_passwords
 
     attempts = Attempts()
     with client_of(options) as client:
@@ -115,17 +123,10 @@ def delete_users(options: argparse.Namespace) -> int:
         # With --yes alone they stay: a script may delete a user and create it again, and expect the same access.
         leftovers = find_leftovers(client, names) if options.with_acls or not options.yes else []
         removed = _choose_leftovers(leftovers, is_agreed=options.with_acls)
-        warn(*describe_open_sessions(client))
 
         def delete(name: str) -> list[dict[str, str]]:
             check_not_built_in(client, name)
-            for each in sorted(users[name]):
-                alter_passwords(client, name, {}, [MECHANISMS[each]])
-            if name in removed:
-                try:
-                    removed[name].remove(client)
-                except ClientError as error:
-                    attempts.fail(name, error)
+            delete_user(client, name, users[name], removed.get(name))
             return [{"user": name, "result": "deleted"}]
 
         rows = attempts.run_each(client, delete, names)
@@ -144,15 +145,15 @@ def _choose_leftovers(leftovers: list[Leftovers], *, is_agreed: bool) -> dict[st
 
 
 def _set_password(client: Client, options: argparse.Namespace, mechanisms: Iterable[str]) -> None:
-    from client.users import NewPassword, alter_passwords
-    from protocol.sasl.scram import MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS
+    from admin.user_changes import set_passwords
+    from client.users import NewPassword
+    from protocol.sasl.scram import MAX_ITERATIONS, MIN_ITERATIONS
 
     iterations = MIN_ITERATIONS if options.iterations is None else options.iterations
     if not MIN_ITERATIONS <= iterations <= MAX_ITERATIONS:
         usage_error(options, f"--iterations {iterations}: it must be {MIN_ITERATIONS} to {MAX_ITERATIONS}")
     new = NewPassword(_password(options.password_file, options.name), iterations)
-    for each in mechanisms:  # A request may change only one credential per user.
-        alter_passwords(client, options.name, {MECHANISMS[each]: new})
+    set_passwords(client, options.name, dict.fromkeys(mechanisms, new))
 
 
 def _password(file: str | None, user: str) -> str:

@@ -12,12 +12,13 @@ from admin.ineffective_acls import AclChecker
 from admin.logins import has_logins
 from admin.quotas import find_ineffective_names, format_entity, format_quota
 from admin.revocation import check_not_built_in
+from admin.user_changes import set_passwords
 from client.acls import EVERYTHING, Entry, Pattern, create_all_acls, describe_acls
 from client.client import Client
 from client.cluster import check_cluster_permission
 from client.errors import RefusedError
 from client.quotas import alter_quotas, describe_quotas
-from client.users import NewPassword, alter_passwords, describe_passwords
+from client.users import NewPassword, describe_passwords
 from commands.cluster_file.changes import Change, Plan
 from commands.cluster_file.declarations import Acls, Quotas, User
 from commands.cluster_file.history import acls_digest, user_digest
@@ -70,8 +71,7 @@ def plan_users(client: Client, users: Mapping[str, User], plan: Plan, *, updates
 
 
 def _set_password(client: Client, name: str, password: str, iterations: Mapping[str, int]) -> None:
-    for mechanism, count in iterations.items():
-        alter_passwords(client, name, {MECHANISMS[mechanism]: NewPassword(password, count)})
+    set_passwords(client, name, {mechanism: NewPassword(password, count) for mechanism, count in iterations.items()})
 
 
 def plan_quotas(client: Client, wanted: Sequence[Quotas], plan: Plan) -> None:

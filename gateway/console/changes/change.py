@@ -30,6 +30,7 @@ REFUSED: Final = 400
 PROBLEM_CHARS_MAX: Final = 10_000
 """Limits the memory of a remembered failure, whose message may quote a large field."""
 OUTDATED: Final = "Nothing was changed, because the page was out of date. Check it again."
+_UNTRIED: Final = Outcome()
 
 
 class FormAction(NamedTuple):
@@ -67,14 +68,21 @@ def wait_until(is_shown: Callable[[], object]) -> None:
 
 
 def route_of(change: FormAction, pages: Pages, submissions: Submissions) -> Route:
-    def ask(request: Request, filled: Mapping[str, str], problem: str = "") -> Response:
-        preview, confirmation = None, ""
+    def ask(request: Request, filled: Mapping[str, str], outcome: Outcome = _UNTRIED) -> Response:
+        preview, confirmation, problem = None, "", outcome.problem
+        # Reading the cluster again may fail too, which must not hide that the change may have been made.
         with RequestContext(request, filled) as context:
-            values = change.ask(context)
+            try:
+                values = change.ask(context)
+            except ClientError as error:
+                if outcome.may_have_changed:
+                    raise ClientError(problem) from error
+                raise
             try:
                 preview = change.preview(context)
             except ClientError as error:
-                problem = text_of(error, context.user_context.user)
+                if not outcome.may_have_changed:
+                    problem = text_of(error, context.user_context.user)
         if preview is not None:
             confirmation = preview.make_confirmation(request.scope["path"], context.fields, time.time())
         return pages.show(
@@ -104,16 +112,17 @@ def route_of(change: FormAction, pages: Pages, submissions: Submissions) -> Rout
                     return Outcome()
                 address = change.do(context)
         except ClientError as error:
-            return Outcome(problem=text_of(error, context.user_context.user)[:PROBLEM_CHARS_MAX])
+            problem = text_of(error, context.user_context.user)[:PROBLEM_CHARS_MAX]
+            return Outcome(problem=problem, may_have_changed=error.may_have_changed)
         context.user_context.poller.refresh()
         return Outcome(address)
 
     def submit(request: Request, filled: Mapping[str, str]) -> Response:
         if not filled.get(FORM_ID):
-            return ask(request, filled, OUTDATED)
+            return ask(request, filled, Outcome(problem=OUTDATED))
         key = digest_of((token_of(request), str(request.url), filled))
-        address, problem = submissions.run_once(key, lambda: do(request, filled))
-        return redirect_after_change(address, change.done) if address else ask(request, filled, problem)
+        outcome = submissions.run_once(key, lambda: do(request, filled))
+        return redirect_after_change(outcome.address, change.done) if outcome.address else ask(request, filled, outcome)
 
     async def handle(request: Request) -> Response:
         filled = await form_of(request) if request.method == "POST" else {}

@@ -21,9 +21,13 @@ class Outcome(NamedTuple):
     address: str = ""
     """The page to show next, if the change was made. Otherwise the form is shown again."""
     problem: str = ""
+    may_have_changed: bool = False
+    """Whether the change may have been made, or a part of it, despite the problem."""
 
 
-_INTERRUPTED: Final = Outcome(problem="The console failed during this change. Check whether the change was made.")
+_INTERRUPTED: Final = Outcome(
+    problem="The console failed during this change. Check whether the change was made.", may_have_changed=True
+)
 
 
 class Submissions:

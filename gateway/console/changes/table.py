@@ -68,7 +68,7 @@ CHANGES: Final = (
         transactions.abort_hanging,
         "aborted",
     ),
-    FormAction("/access/users/new", "access/password.html", no_context, users.create, "created"),
+    FormAction("/access/users/new", "access/password.html", users.new_user, users.create, "created"),
     FormAction("/access/users/password", "access/password.html", users.one_user, users.change_password, "saved"),
     FormAction("/access/users/delete", "access/delete_user.html", users.before_deletion, users.delete, "deleted"),
     FormAction("/access/acls/new", "access/new_acl.html", acls.choices, acls.create, "created"),

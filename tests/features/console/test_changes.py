@@ -12,6 +12,7 @@ from confluent_kafka import Consumer, Producer
 from client.acls import EVERYTHING, describe_acls
 from client.addresses import parse_addresses
 from client.configs import TOPIC, Resource, describe_configs
+from client.errors import UNKNOWN_OUTCOME
 from client.groups import commit, committed
 from client.offsets import list_offsets
 from client.produce import write_record
@@ -26,6 +27,7 @@ from protocol.acls import Operation
 from protocol.constants import EARLIEST, LATEST
 from protocol.ids import TopicPartition
 from protocol.records.record import Header, Record
+from tests.features.clients.test_unknown_outcomes import is_second_password, losing
 from tests.features.console import shop
 from tests.features.console.conftest import Served
 from tests.features.console.forms import ORIGIN, filled, open_form, send
@@ -320,6 +322,26 @@ def test_a_deleted_user_loses_its_acls_and_quotas_only_on_request(served: Served
         assert "ACL allow read topic minutes" in page and "quota user leaver request_percentage=5" in page
         assert send(served.app, "/access/users/delete?name=leaver", **{"with-acls": ticked}).status == 303
     wait_until(lambda: all("leaver" not in ask(served.app, f"/access/{tab}").text for tab in ("acls", "quotas")))
+
+
+def test_a_change_of_a_user_that_times_out_is_completed_by_repeating_it(served: Served) -> None:
+    new, delete = {"name": "halved", "password": "1", "again": "1"}, "/access/users/delete?name=halved"
+    with losing(is_second_password):
+        assert UNKNOWN_OUTCOME in send(served.app, "/access/users/new", **new).text
+    wait_until(lambda: "halved" in ask(served.app, "/access/users").text)
+    assert "Complete this user" in send(served.app, "/access/users/new", **new).text
+    assert send(served.app, "/access/users/new", **new, complete="1").status == 303
+
+    def is_down(request: object) -> bool:
+        lost.append(is_second_password(request))
+        return any(lost)
+
+    lost: list[bool] = []
+    with losing(is_down):  # The form cannot be shown again either.
+        page = send(served.app, delete).text
+    assert UNKNOWN_OUTCOME in page and "Done: deleting the SCRAM-SHA-256 password" in page
+    assert send(served.app, delete).status == 303
+    assert "halved" not in ask(served.app, "/access/users").text
 
 
 def test_an_acl_is_added_and_removed_individually(served: Served) -> None:

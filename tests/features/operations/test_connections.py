@@ -131,7 +131,8 @@ def test_a_named_user_has_the_connections_of_other_commands(site, tmp_path, monk
         for name in ("admin", "User:admin"):
             rows = map(json.loads, run(f"cluster connections {name}").out.splitlines())
             assert [each["client_id"] for each in rows] == ["barnabas", "barnabas-console"]
-        assert run("user delete admin").errors.count("will be locked out") == 2
+        warnings = run("user delete admin").errors
+        assert warnings.count("will be locked out") == 2 and "admin is the login that you are using" in warnings
     wait_until(lambda: json.loads(run("user list admin").out)["connections"] == 0)
 
 
@@ -215,7 +216,8 @@ def test_a_controller_changes_passwords_although_it_cannot_name_the_applications
 def test_the_question_comes_after_the_warning_and_other_logins_cause_none(site):
     site.create_user(PLAIN_USER)
     with site.log_in(PLAIN_USER):
-        warning, question = site.commands.run(f"user delete {PLAIN_USER}").errors.splitlines()
+        warning, fate, question = site.commands.run(f"user delete {PLAIN_USER}").errors.splitlines()
+        assert "connections to broker 1 will not be closed" in fate
         assert "locked out" in warning and "Nothing was done" in question
     wait_until(lambda: not site.commands.rows(f"cluster connections {PLAIN_USER}"))
     with site.log_in(PLAIN_USER, password=PLAIN_PASSWORD, mechanism="PLAIN"):
