@@ -73,7 +73,10 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
     updates_folder = options.update_settings and read_version(folder) < VERSION
     rules = _plan_acls(plan, client, options, is_new=not exists, updates_folder=updates_folder)
     # The files come before the user, so that no user exists whose password is lost.
-    files = plan_client_files(plan, folder, access, name, password, updates_settings=options.update_settings)
+    is_read_only = client_acls.has_reader_group(name, rules)
+    files = plan_client_files(
+        plan, folder, access, name, password, updates_settings=options.update_settings, is_read_only=is_read_only
+    )
     if not keeps_password:
         text = f"Replace the password of {name}" if exists else f"Create the user {name}"
         plan.add(text, lambda: users.set_password(client, name, password))
@@ -118,6 +121,7 @@ def _plan_acls(
         options.register_schemas,
         dead_letters=not is_prefix_taken,
         updates_folder=updates_folder,
+        updates_settings=options.update_settings,
     )
     rules = client_acls.choose_rules(name, present, requested, is_new=is_new)
     if options.register_schemas:
@@ -205,10 +209,12 @@ def _print_files(name: str, folder: Path, purposes: Mapping[str, str]) -> None:
 
 
 def _print_permissions(rules: Set[Rule]) -> None:
-    if not client_acls.select_changing(rules) and (topics := client_acls.find_readable_topics(rules)):
+    if client_acls.is_read_only(rules):
+        topics = client_acls.find_readable_topics(rules)
         say(
             f"It can read {some_of(topics)}, and see their groups and all schemas. Its ACLs allow no change.",
             "The console takes the password in kafka.env. Commands take java.properties as --command-config.",
+            "It cannot join a group, so programs must use assign() instead of subscribe().",
         )
         return
     if rules >= client_acls.ALL_NAMES:

@@ -49,6 +49,7 @@ class RequestedAccess(NamedTuple):
 
     Older releases gave a client no ACL for its dead letter topics, so the update may add that ACL.
     """
+    updates_settings: bool = False
 
 
 def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, is_new: bool) -> set[Rule]:
@@ -78,7 +79,26 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
             rules.discard(no_writing)
     elif requested.all_topics and WRITE_SCHEMAS not in rules:
         rules.add(no_writing)
+    if (requested.given or requested.updates_settings) and is_read_only(rules):
+        rules.add(_allow_reader_group(name))
     return rules
+
+
+def name_reader_group(name: str) -> str:
+    """Returns the group.id for a read-only login. librdkafka needs one, and Describe on it, even for `assign`."""
+    return f"{name}.read-only"
+
+
+def _allow_reader_group(name: str) -> Rule:
+    return Rule(_match_name(ResourceType.GROUP, name_reader_group(name)), Operation.DESCRIBE)
+
+
+def is_read_only(rules: Set[Rule]) -> bool:
+    return not select_changing(rules) and bool(find_readable_topics(rules))
+
+
+def has_reader_group(name: str, rules: Set[Rule]) -> bool:
+    return is_read_only(rules) and _allow_reader_group(name) in rules
 
 
 def choose_reading_rules(topics: Collection[Pattern], readers: Iterable[str]) -> set[Rule]:

@@ -9,6 +9,7 @@ from typing import Final
 
 from client.addresses import Address
 from commands.connecting.connection import read_properties
+from commands.setup.client_acls import name_reader_group
 from commands.setup.client_settings import ClusterAccess, build_client_files
 from commands.setup.file_changes import FileChange, plan_content, plan_settings, read_settings
 from commands.setup.host_checks import check_writable
@@ -83,7 +84,14 @@ def read_password(folder: Path, access: ClusterAccess, user: str) -> str | None:
 
 
 def plan_client_files(
-    plan: Plan, folder: Path, access: ClusterAccess, user: str, password: str, *, updates_settings: bool = False
+    plan: Plan,
+    folder: Path,
+    access: ClusterAccess,
+    user: str,
+    password: str,
+    *,
+    updates_settings: bool = False,
+    is_read_only: bool = False,
 ) -> dict[str, str]:
     """Plans writing a client's settings files into `folder`. Returns the purpose of each file, by name."""
     version = VERSION if updates_settings else read_version(folder)
@@ -100,7 +108,8 @@ def plan_client_files(
         if updates_settings or (version >= VERSION and not exists(file)):
             present = read_settings(file)
             settings |= {key: value for key, value in content.defaults.items() if key not in present}
-        changes += plan_settings(file, {}, settings, PRIVATE)
+        for_reading = _choose_reader_settings(file, user, is_read_only=is_read_only) if content.needs_group else {}
+        changes += plan_settings(file, {}, settings, PRIVATE, for_reading)
         purposes[name] = content.purpose
     changes += plan_content(folder / CA_FILE, access.ca, PRIVATE)
     if not exists(folder / ".gitignore"):
@@ -109,6 +118,15 @@ def plan_client_files(
         details = [line for each in changes for line in each.description]
         plan.add(f"Write the settings in {folder}", lambda: _write(folder, changes), details)
     return purposes
+
+
+def _choose_reader_settings(file: Path, user: str, *, is_read_only: bool) -> dict[str, str | None]:
+    """Returns the settings to add for a read-only login, or to remove (None) once the login may do more."""
+    present, group = read_settings(file), name_reader_group(user)
+    settings = {"group.id": group, "enable.auto.commit": "false"}
+    if is_read_only:
+        return {key: value for key, value in settings.items() if key not in present}
+    return dict.fromkeys(settings) if present.get("group.id") == group else {}
 
 
 def _write(folder: Path, changes: Sequence[FileChange]) -> None:

@@ -87,6 +87,8 @@ class ClientFile(NamedTuple):
     """Recommended settings, which the user may change or remove."""
     since_version: int = 1
     """The `client_files.VERSION` in which this file was added to a client's settings folder."""
+    needs_group: bool = False
+    """Whether a consumer with this file needs a group.id even if it joins no group."""
 
 
 def build_client_files(
@@ -150,13 +152,20 @@ def _build_librdkafka_files(
     with_path = {**login, "ssl.ca.location": str(ca_file)}
     return {
         "confluent-kafka.json": ClientFile(
-            "confluent-kafka for Python, and other libraries on librdkafka", embedded, _LIBRDKAFKA_SHARED
+            "confluent-kafka for Python, and other libraries on librdkafka",
+            embedded,
+            _LIBRDKAFKA_SHARED,
+            needs_group=True,
         ),
         "confluent-kafka-producer.json": ClientFile(
             "  for their producers: idempotent, with a faster failover", embedded, _LIBRDKAFKA_PRODUCER, since_version=2
         ),
         "confluent-kafka-consumer.json": ClientFile(
-            "  for their consumers: with a faster failover", embedded, _LIBRDKAFKA_CONSUMER, since_version=2
+            "  for their consumers: with a faster failover",
+            embedded,
+            _LIBRDKAFKA_CONSUMER,
+            since_version=2,
+            needs_group=True,
         ),
         "librdkafka.properties": ClientFile("kcat -F", with_path, _select_for_kcat(_LIBRDKAFKA_SHARED)),
         "librdkafka-producer.properties": ClientFile(

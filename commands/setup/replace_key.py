@@ -11,14 +11,18 @@ from __future__ import annotations
 
 import argparse
 import os
+from contextlib import suppress
 from pathlib import Path
 
+from admin.acl_rules import find_rules
 from admin.connections import describe_lockouts
 from admin.revocation import REVOCATION_KEY
+from client.acls import EVERYTHING, describe_acls
 from client.client import Client
-from client.errors import ClientError
+from client.errors import ClientError, RefusedError
 from commands.setup import backup_store, users
 from commands.setup.arguments import CLIENT_NAME
+from commands.setup.client_acls import has_reader_group
 from commands.setup.client_files import describe_access, plan_client_files, read_client_ca, read_password
 from commands.setup.cluster_key import ClusterKey, create_next_key, read_key
 from commands.setup.given_secret import check_used, find_given_secret
@@ -134,10 +138,15 @@ def _plan_client_folders(
     """
     access = describe_access(cluster, cluster_id, ca)
     passwords = {name: users.generate_password() for name in users.list_users(client)[0]}
+    acls = {}
+    if passwords:
+        with suppress(RefusedError):  # Without an authorizer, no login is read-only.
+            acls = describe_acls(client, EVERYTHING)
     for name, password in passwords.items():
         if CLIENT_NAME.fullmatch(name):  # An intruder may have created a user whose name is a path.
             read_password(output / name, access, name)
-            plan_client_files(plan, output / name, access, name, password)
+            is_read_only = has_reader_group(name, find_rules(acls, name))
+            plan_client_files(plan, output / name, access, name, password, is_read_only=is_read_only)
     return passwords
 
 

@@ -3,6 +3,8 @@
 import json
 import re
 import shlex
+import subprocess
+import sys
 from base64 import b64encode
 from html import unescape
 
@@ -13,6 +15,7 @@ from tests.features.setup.nodes import folder_nodes
 from tests.features.setup.web import log_in_at_console, request
 from tests.support.manual import blocks
 from tests.support.ports import free_ports
+from tests.support.waiting import DEADLINE_S
 
 pytestmark = pytest.mark.extended
 AS_BOB = ("--command-config", "bob/java.properties")
@@ -62,6 +65,30 @@ def test_it_reads_its_topics_their_groups_and_schemas(node):
     assert [each["group"] for each in node.rows("group", "list", *AS_BOB)] == ["reports", "shop.billing"]
     assert "Order" in call(node, node.port + 3, "GET", "/subjects/shop.orders-value/versions/1").text
     assert "shop.orders" in call(node, node.rest_port, "GET", "/topics").text
+
+
+def test_it_reads_with_the_manuals_python_program(node):
+    (program,) = blocks("run/security", "A login that only reads", "python")
+    until_first_record = program.replace("poll(10)", f"poll({DEADLINE_S})").replace("value())", "value()); break")
+    done = subprocess.run(
+        [sys.executable, "-c", until_first_record], cwd=node.folder.parent, capture_output=True, text=True
+    )
+    assert "book" in done.stdout and (done.returncode, done.stderr) == (0, "")
+
+
+def test_it_sees_no_size_instead_of_a_wrong_one(node):
+    (topic,) = node.rows("topic", "describe", "shop.orders", *AS_BOB)
+    assert (topic["records"], topic["bytes"]) == (1, None)
+
+
+def test_the_settings_follow_the_logins_permissions(node):
+    def read_settings():
+        return json.loads((node.folder.parent / "eve" / "confluent-kafka.json").read_text())
+
+    node.run("client", "eve", "--like", "bob")
+    assert read_settings().items() >= {"group.id": "eve.read-only", "enable.auto.commit": "false"}.items()
+    node.run("client", "eve", "--all-topics")
+    assert read_settings().keys().isdisjoint({"group.id", "enable.auto.commit"})
 
 
 def test_its_console_has_no_action_and_no_other_topic(node):
