@@ -123,3 +123,24 @@ def test_a_proxy_gets_the_whole_url(serve):
     client, _ = transport(registry.url, {"proxy.host": "127.0.0.1", "proxy.port": str(proxy.server_port)})
     client.ask("GET", "/subjects")
     assert (proxy.paths, registry.paths) == ([f"{registry.url}/subjects"], [])
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "is_change"),
+    [
+        ("POST", "/subjects/a/versions?normalize=true", True),
+        ("PUT", "/config/a", True),
+        ("DELETE", "/subjects/a", True),
+        ("GET", "/subjects", False),
+        ("POST", "/subjects/versions", False),
+        ("POST", "/compatibility/subjects/a/versions", False),
+    ],
+)
+def test_a_change_without_a_response_has_an_unknown_outcome(monkeypatch, method, path, is_change):
+    def time_out(*_):
+        raise TimeoutError
+
+    monkeypatch.setattr(Transport, "_exchange", time_out)
+    with pytest.raises(RegistryUnavailableError) as raised:
+        Transport("http://127.0.0.1:1", access_of({}), timeout_s=0).ask(method, path)
+    assert raised.value.is_outcome_unknown == is_change
