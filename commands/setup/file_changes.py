@@ -63,7 +63,9 @@ def _read_json(file: Path) -> dict[str, Any]:
 
 
 def _edit_json(text: str, changes: Mapping[str, Any]) -> str:
-    return json.dumps({**json.loads(text), **changes}, indent=2) + "\n"
+    edited = {**json.loads(text), **changes}
+    removed = {key for key, value in changes.items() if value is None}
+    return json.dumps({key: value for key, value in edited.items() if key not in removed}, indent=2) + "\n"
 
 
 _FORMATS: Final = {
