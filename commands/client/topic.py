@@ -241,11 +241,12 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
         keys = [TopicPartition(topic.name, each.number) for each in topic.partitions]
         own = [entry for entry in configs.get(topic.name, ()) if entry.config_source != DEFAULT]
         is_known = all(key in first and key in end for key in keys)
+        has_sizes = all(key in sizes for key in keys)
         yield {
             "topic": topic.name,
             "id": None if topic.id == ZERO_UUID else uuid_to_string(topic.id),
             "records": sum(end[key].offset - first[key].offset for key in keys) if is_known else None,
-            "bytes": sum(sizes.get(key, 0) for key in keys) if is_known else None,
+            "bytes": sum(sizes[key] for key in keys) if has_sizes else None,
             **(remote_total(keys) if topic.name in tiered_topics else {}),
             "settings": entry_rows(own) if topic.name in configs else None,
             "partitions": [partition_row(topic.name, each) for each in topic.partitions],
@@ -309,7 +310,14 @@ def _run_alter(options: argparse.Namespace) -> int:
             return [name]
 
         if options.partitions is not None:
-            names = attempts.run_each(client, grow, names)
+            grown: list[str] = []
+            try:
+                grown = attempts.run_each(client, grow, names)
+            finally:
+                left = [name for name in names if name not in grown]
+                if left and values and not options.dry_run:
+                    warn(f"the settings of {some_of(left)} were changed; only adding partitions did not complete")
+            names = grown
     if not options.dry_run:
         rows = ({"topic": name, "result": "changed"} for name in names)
         show(rows, (Column("topic"), Column("result")), output_format(options))
