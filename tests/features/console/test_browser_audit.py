@@ -58,6 +58,9 @@ def test_an_administrator_sees_the_changes_and_others_do_not(browser, served, tm
         expect(rows).to_have_count(2)
         page.get_by_label("Until").fill("2020-01-31 09:30")
         page.get_by_role("button", name="Show").click()
+        expect(page.get_by_text("The time range is empty")).to_be_visible()
+        page.get_by_label("Since").fill("")
+        page.get_by_role("button", name="Show").click()
         expect(page.get_by_text("No matching change")).to_be_visible()
         assert "until_zone=%2B09%3A00" in page.url
         assert "is not a time" in visit(page, "/access/audit?since=soon")

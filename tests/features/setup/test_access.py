@@ -113,6 +113,8 @@ def test_revoked_access_ends_everywhere(node, name, command):
     ):
         assert all(map(is_served, (client, by_token, other)))
         warnings = node.run(*command.split()).stderr.splitlines()
+        if "delete" in command:
+            assert "The open connections will be closed" in warnings.pop()
         assert warnings and all(f"An application of {name} will" in each for each in warnings)
         wait_until(lambda: not is_served(client) and not is_served(by_token))
         assert is_served(other)
