@@ -52,7 +52,7 @@ def test_every_committed_record_keeps_its_offset(seed):
             fault = asyncio.ensure_future(inject_fault())
             done = await cluster.migrate(killed_after=rng.choice((None, rng.randrange(60))))
             # The only excuse is that the cluster was down at the first contact.
-            assert done is None or done.code == 0 or " 10 s: " in done.stderr, done.stderr
+            assert done is None or done.code == 0 or " within 10 s" in done.stderr, done.stderr
             await fault
             await cluster.until_healthy()
             await asyncio.sleep(rng.choice((0, 25)))
