@@ -23,6 +23,7 @@ def delete_records(
     begins: dict[TopicPartition, int] = {}
     refused: dict[TopicPartition, RefusedError] = {}
     unavailable: dict[TopicPartition, ClientError] = {}
+    unconfirmed: set[TopicPartition] = set()
 
     def attempt() -> None:
         left = {each: offset for each, offset in before.items() if each not in begins and each not in refused}
@@ -39,6 +40,8 @@ def delete_records(
                     refused[partition] = result
                 else:
                     unavailable[partition] = result
+                    if isinstance(result, UnreachableError) and isinstance(result.unanswered, DeleteRecordsRequest):
+                        unconfirmed.add(partition)
         if unavailable:
             raise next(iter(unavailable.values()))
 
@@ -49,7 +52,7 @@ def delete_records(
             raise
         for partition, cause in unavailable.items():
             refused[partition] = RefusedError(ErrorCode.REQUEST_TIMED_OUT, str(cause))
-            if error.is_outcome_unknown:
+            if partition in unconfirmed:
                 refused[partition].mark_outcome_unknown()
     return begins, refused
 
