@@ -1,8 +1,9 @@
-"""Chooses an SQL column type for each field of the loaded values, and warns if a column cannot represent all values.
+"""Chooses an SQL column type for each field of the loaded values, and lists the values that a column cannot hold.
 
 A field may hold numbers in most records, but `true` in a few. Such rare values of a different type are called outliers
 (`fields.is_few` decides what is rare). The column gets the field's usual type, and the outliers become NULL. That
-is a loss, which fails a query that reads them. But "10" among numbers is converted, and NaN among strings means NULL.
+is a loss, which fails a query that reads them, and so is a value that the type would round.
+But "10" among numbers is converted, and NaN among strings means NULL.
 DuckDB's `json_transform` would silently convert all outliers, for example `true` to 1. So a field with outliers is
 extracted as JSON first, and then converted by a separate expression.
 
@@ -16,16 +17,17 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from client.errors import ClientError
 from commands.sql import scalar_types
-from commands.sql.fields import FieldCounter, FieldPath, Loss, is_few
-from commands.sql.shapes import DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
+from commands.sql.fields import FieldCounter, FieldPath, Loss, TextField, TextKind, is_few
+from commands.sql.shapes import BIGINT, DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
 from commands.sql.store import FIELDS
 from commands.sql.syntax import quote
 from commands.sql.usage import Usage
@@ -84,7 +86,12 @@ class ColumnPlanner:
         The condition is true for the field's normal values, and false for its outliers.
         """
         self.warnings: list[str] = []
+        self.hints: list[str] = []
+        """Explains columns whose type may surprise, in case DuckDB rejects the query."""
         self.losses: list[Loss] = []
+        self.text_fields: list[TextField] = []
+        self._unnamed_columns: tuple[str, ...] = ()
+        """The columns that the query can read only through `*`. If it reads one, it expects every field."""
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
         """Chooses a typed column for each field of the loaded values. `root` describes the shape of these values.
@@ -92,8 +99,12 @@ class ColumnPlanner:
         Returns an SQL expression for a struct that holds these columns, or None if there are none. `taken` has names
         that other columns already use.
         """
+        tracked = list(root.fields or ())
+        self._unnamed_columns = tuple(name for name in (*tracked, *taken) if name.lower() not in self._usage.names)
         if root.is_cut and self._usage.has_all:
-            self.warnings.append(f"only the first {FIELDS_MAX} fields, and those that the query names, have a column")
+            is_cut = f"not list_has_all([{', '.join(map(_string, tracked))}], json_keys(j))"
+            text = f"with fields beyond the first {FIELDS_MAX}, which have a column only if the query names them"
+            self._add_loss(self._unnamed_columns, FieldPath(), is_cut, text)
         fields = {name: each for name, each in (root.fields or {}).items() if not each.is_opaque or self._is_used(name)}
         column = self._plan_struct(fields, FieldPath(), taken)
         return None if column is _JSON else column.of_json(FIELDS)
@@ -121,14 +132,14 @@ class ColumnPlanner:
         if not self._is_used(*path.names):
             return _JSON
         if not (kind := self._choose_kind(shape, path, kinds)):
-            return _JSON
+            return self._plan_json(path)
         usual = self._usual[path] = _fits_kind("j", shape, kind)
         text = f"of {path} with a type other than {kind}: NULL in that column"
         is_odd = f"not {usual} and not {_IS_NAN}" if kind == "string" else f"not {usual}"
         if shape.is_union:  # The schema says that the other branches have no fields.
             self._warn(self._counter.count(path, is_odd), text)
         else:
-            self._add_loss(path, path, is_odd, text)
+            self._add_loss([path], path, is_odd, f"{text}. `--type {path}={TEXT}` keeps all values")
         if kind == "number" and shape.has_strings:
             found = self._counter.count_by(path, f"if(json_type(j) = 'VARCHAR', {scalar_types.NUMERIC_TYPE}, null)")
             shape = replace(shape, number_types=shape.number_types | set(filter(None, found)))
@@ -155,9 +166,8 @@ class ColumnPlanner:
             return str(kind)
         found = ", ".join(pluralize(count, each) for each, count in counts.most_common())
         example = DOUBLE if "number" in counts else TEXT
-        self.warnings.append(
-            f"{path} has mixed types ({found}), so it is JSON, which sorts and compares as text. "
-            f"Give it a type, as in `--type {path}={example}`"
+        self.hints.append(
+            f"{path} has mixed types ({found}), so it is JSON. Give it a type, as in `--type {path}={example}`"
         )
         return None
 
@@ -182,30 +192,29 @@ class ColumnPlanner:
         return self._usage.has_all or any(name.lower() in self._usage.whole for name in path.names)
 
     def _plan_json(self, path: FieldPath) -> Column:
-        names = {name.lower() for name in path.names}
-        is_compared = names & self._usage.sorted or names & self._usage.matched
-        if is_compared and self._is_used(*path.names):
-            self.warnings.append(
-                f"{path} is JSON, which sorts and compares as text. "
-                f"Cast the part that you need, as in ({path}->>'name')::DOUBLE, or give it a type with --type"
-            )
+        self.text_fields.append(TextField(path, TextKind.JSON))
         return _JSON
 
     def _plan_number(self, shape: Shape, path: FieldPath) -> Column:
         type_ = scalar_types.choose_number_type(shape.number_types, path, self._counter)
-        if type_ is None and self._is_used(*path.names):
-            self.warnings.append(
-                f"no SQL type holds all numbers of {path}, so they are rounded to DOUBLE. "
-                f"`--type {path}={TEXT}` keeps their digits"
-            )
-        return self._cast(type_, path) if type_ and type_.startswith("DECIMAL") else Column(type_ or DOUBLE)
+        if type_ and type_.startswith("DECIMAL"):
+            return self._cast(type_, path)
+        if type_ != BIGINT and self._is_used(*path.names) and (type_ is None or self._may_have_long_fractions):
+            text = f"of {path} would be rounded to {DOUBLE}. Give it a type, as in `--type '{path}=DECIMAL(38,20)'`"
+            loss = Loss((str(path),), text, lambda counter: scalar_types.count_rounded_numbers(path, counter))
+            self.losses += [loss] if loss.count(self._counter) else []
+        return Column(type_ or DOUBLE)
+
+    @cached_property
+    def _may_have_long_fractions(self) -> bool:
+        return bool(self._counter.count_rows(scalar_types.MAY_HAVE_LONG_FRACTION))
 
     def _plan_string(self, shape: Shape, path: FieldPath) -> Column:
         types, is_used = shape.string_types, self._is_used(*path.names)
         if self._origin is not Origin.TOPIC and is_used:
             types = {scalar_types.infer_text_type(path, self._counter, is_cell=self._origin is Origin.CSV_FILE)}
             if types == {DOUBLE}:
-                changed = self._counter.count(path, r"regexp_matches(x, '\.[0-9]*0 *$|[eE]|[0-9.]{17}')")
+                changed = self._counter.count(path, r"regexp_matches(x, '\.[0-9]*0 *$|[eE]')")
                 self._warn(
                     changed,
                     f"of {path} changed by conversion to a number, such as 1.10 to 1.1. `--type {path}={TEXT}` keeps "
@@ -214,32 +223,30 @@ class ColumnPlanner:
         if len(types) == 1 and TEXT not in types:
             return self._cast(min(types), path)
         if is_used and len(types) > 1:
-            self.warnings.append(
+            self.hints.append(
                 f"{path} has mixed types ({', '.join(sorted(types))}), so it is text. "
                 f"Give it a type, as in `--type {path}={min(types)}`"
             )
-        elif is_used and self._usage.sorts(path.names[-1]):
-            counts = self._counter.count_by(path, scalar_types.LAYOUT)
-            if scalar_types.sorts_unlike_numbers(counts):
-                self.warnings.append(
-                    f"{path} has numbers in strings, which sort as text. Give it a type, as in `--type {path}={DOUBLE}`"
-                )
-            elif scalar_types.has_regional_dates(counts):
-                self.warnings.append(
-                    f"{path} has dates such as 01/02/2026, which sort as text. Parse them with strptime()"
-                )
+        self.text_fields.append(TextField(path, TextKind.TIMES if types - {TEXT} else TextKind.STRING))
         return Column(TEXT)
+
+    def _check_cast(self, type_: str, path: FieldPath, misfit: str, *, is_chosen: bool) -> None:
+        condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
+        condition = f"({condition}) and {self._usual.get(path, 'true')}"
+        text = f"of {path} cannot be converted to {type_} exactly: NULL or rounded"
+        count = self._counter.count(path, condition)
+        if is_chosen or not count:
+            self._warn(count, text)
+            return
+        if self._origin is Origin.CSV_FILE:
+            condition += f" and not {scalar_types.NULL_MARKER}"
+        example = f"{type_}_NS" if type_ in ("TIME", "TIMESTAMP", "TIMESTAMPTZ") else TEXT
+        count -= self._add_loss([path], path, condition, f"{text}. Give it a type, as in `--type {path}={example}`")
+        self._warn(count, f"of {path} with a text such as NA: read as NULL")
 
     def _cast(self, type_: str, path: FieldPath, *, is_chosen: bool = False) -> Column:
         if self._is_used(*path.names) and (misfit := scalar_types.describe_misfit(type_)):
-            condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
-            condition = f"({condition}) and {self._usual.get(path, 'true')}"
-            text = f"of {path} cannot be converted to {type_} exactly: NULL or rounded"
-            count = self._counter.count(path, condition)
-            if count and not is_chosen:
-                lost = scalar_types.describe_loss(type_, is_cell=self._origin is Origin.CSV_FILE)
-                count -= self._add_loss(path, path, f"{condition} and {lost}", text)
-            self._warn(count, text)
+            self._check_cast(type_, path, misfit, is_chosen=is_chosen)
         if type_ == TEXT or type_.startswith("DECIMAL") or _is_nested(type_):
             return Column(type_)  # On its way through text, a number with a fraction would become a DOUBLE.
         return Column(TEXT, lambda text: f"try_cast({scalar_types.cast_input(text, type_)} as {type_})")
@@ -295,9 +302,11 @@ class ColumnPlanner:
                 for name, count in counts.items():
                     field_ = quote(str(path.field(name)))
                     text = f"with the field {field_}, whose name is empty or already in use: it has no column"
-                    if is_usable:
-                        self._add_loss(path.field(name), path, has_name[name], text)
-                    else:
+                    if is_usable or path.steps:
+                        self._add_loss([path.field(name)], path, has_name[name], text)
+                    elif self._usage.has_all and folded not in self._usage.names:
+                        self._add_loss(self._unnamed_columns, path, has_name[name], text)
+                    else:  # The query may well mean the record's own column of that name.
                         self._warn(count, text)
         return chosen
 
@@ -305,9 +314,9 @@ class ColumnPlanner:
         if count:
             self.warnings.append(f"{pluralize(count, 'value')} {text}")
 
-    def _add_loss(self, lacking: FieldPath, path: FieldPath, condition: str, text: str) -> int:
-        """Records a loss in the field `lacking` for each value at `path` that meets `condition`. Returns how many."""
-        loss = Loss((str(lacking),), text, lambda counter: counter.count(path, condition))
+    def _add_loss(self, lacking: Iterable[FieldPath | str], path: FieldPath, condition: str, text: str) -> int:
+        """Records a loss in the fields `lacking` for each value at `path` that meets `condition`. Returns how many."""
+        loss = Loss(tuple(map(str, lacking)), text, lambda counter: counter.count(path, condition))
         if count := loss.count(self._counter):
             self.losses.append(loss)
         return count

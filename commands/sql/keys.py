@@ -1,21 +1,24 @@
 """Lets a query compare record keys that are JSON strings.
 
 The column `_key` shows such a key with its JSON quotes, because queries may export the column. The SQL function
-`unquote` removes the quotes. If only one side of a comparison has quotes, a warning suggests that function.
+`unquote` removes the quotes. If quotes on only one side of a comparison change the result, the query fails.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from functools import cache
 from itertools import permutations
 from typing import Final, NamedTuple
 
 import duckdb
 
+from commands.sql.fields import Problem
 from commands.sql.lineage import Access, Lineage, selects_of
-from commands.sql.syntax import Node, calls, literal_of, operands, quote, walk
+from commands.sql.syntax import Node, Query, calls, literal_of, operands, quote, walk
+from commands.sql.table import Table
+from commands.sql.variants import settle
 
 DEFINE_UNQUOTE: Final = """
 create macro unquote(data) as
@@ -38,10 +41,20 @@ class _Operand(NamedTuple):
     """
 
 
-def describe_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topics: Collection[str]) -> Iterator[str]:
-    """Yields a warning for each topic whose keys have JSON quotes (`"abc"`), if the query compares these keys with
-    unquoted text (`abc`).
-    """
+def describe_quoted_keys(db: duckdb.DuckDBPyConnection, query: Query, topics: Sequence[Table]) -> list[Problem]:
+    """Returns a problem if the query would have another result with keys that have no JSON quotes."""
+    suspects = find_quoted_keys(db, query.nodes, [each.name for each in topics])
+    if not suspects:
+        return []
+    # Two topics with quoted keys still have to match each other.
+    keyed = [each for each in topics if "_key" in each.text_columns]
+    preparations = [statement for each in keyed for statement in each.redefine_views("unquote(_key) as _key")]
+    text = '_key has JSON quotes, as in "abc", so it does not match plain text. Compare unquote(_key)'
+    return settle(db, query, f"{', '.join(suspects)}: {text}", query.text, preparations)
+
+
+def find_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topics: Collection[str]) -> list[str]:
+    """Returns the topics whose keys have JSON quotes (`"abc"`), and are compared with unquoted text (`abc`)."""
 
     @cache
     def has_keys(topic: str, *, quoted: bool) -> bool:
@@ -53,8 +66,7 @@ def describe_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topic
         quoted = {each for each in keys.topics if has_keys(each, quoted=True)}
         if quoted and (any(has_keys(each, quoted=False) for each in other.topics) or other == _Operand(set())):
             found |= quoted
-    for topic in sorted(found):
-        yield f'{topic}: _key has JSON quotes, as in "abc", so it does not match plain text. Compare unquote(_key)'
+    return sorted(found)
 
 
 class _Comparisons:

@@ -6,7 +6,7 @@ A loss counts only in the columns that DuckDB's plan reads, and in the rows that
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 import duckdb
 
@@ -18,12 +18,11 @@ from commands.sql.usage import find_references
 
 def describe_losses(db: duckdb.DuckDBPyConnection, query: Query, tables: Sequence[Table]) -> Iterator[str]:
     for table in (each for each in tables if each.losses):
-        uses = [each for each in query.tables if each["table_name"].lower() == table.name.lower()]
         counts = dict.fromkeys(table.losses, 0)
-        for use in uses:
-            schema = "latest" if use["schema_name"].lower() == "latest" else "main"
+        for use in query.find_uses(table.name):
+            schema = _schema_of(use)
             read = _find_read_fields(db, query, f"{schema}.{quote(table.name)}")
-            rows = _select_needed_rows(db, query, table, use, schema)
+            rows = select_needed_rows(db, query, table, use)
             for loss in (each for each in table.losses if any(map(each.affects, read))):
                 try:
                     count = loss.count(FieldCounter(db, rows))
@@ -33,15 +32,27 @@ def describe_losses(db: duckdb.DuckDBPyConnection, query: Query, tables: Sequenc
         yield from (f"{table.name}: {loss.describe(count)}" for loss, count in counts.items() if count)
 
 
-def _select_needed_rows(db: duckdb.DuckDBPyConnection, query: Query, table: Table, use: Node, schema: str) -> str:
+def _schema_of(use: Node) -> str:
+    return "latest" if use["schema_name"].lower() == "latest" else "main"
+
+
+def select_needed_rows(
+    db: duckdb.DuckDBPyConnection,
+    query: Query,
+    table: Table,
+    use: Node,
+    is_doubtful: Callable[[Node], bool] = lambda _: False,
+) -> str:
     """Returns an SQL table expression for the rows that one use of a table may need.
 
-    A condition on a column with a loss excludes no row, because the lost value might have met it.
+    A condition on a column with a loss excludes no row, because the lost value might have met it. Neither does
+    one that `is_doubtful`.
     """
+    schema = _schema_of(use)
     columns = db.sql(f"from {schema}.{quote(table.name)}").columns
     intact = {name.lower() for name in columns if not any(each.affects(name) for each in table.losses)}
     alias, conditions = use["alias"] or use["table_name"], list(query.find_conditions(use))
-    certain = [query.format(each) for each in conditions if _needs_only(each, alias, intact)]
+    certain = [query.format(each) for each in conditions if _needs_only(each, alias, intact) and not is_doubtful(each)]
     return table.select_rows(
         schema, alias, certain, query.find_row_limit() if len(certain) == len(conditions) else None
     )

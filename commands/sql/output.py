@@ -12,6 +12,7 @@ import duckdb
 
 from client.errors import ClientError
 from commands.records.formulas import FormulaGuard
+from commands.result_rule import ResultRule
 from commands.sql.syntax import quote
 from commands.terminal.progress import is_watched
 from commands.terminal.rows import Column, OutputMode, show
@@ -29,7 +30,7 @@ _CELL: Final = re.compile(r'"((?:[^"]++|"")*+)"|([^,\n]+)')
 _MAY_BE_FORMULA: Final = re.compile(r"""(?:^|,)"?'*[ \n]*[-=+@\t\r]""")
 
 
-def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> None:
+def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode, rule: ResultRule) -> None:
     if mode is OutputMode.JSON:
         _write_json(db, text, sys.stdout)
         return
@@ -38,10 +39,7 @@ def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> 
     rows = db.execute("select columns(*)::text from query(?)", [text]).fetchmany(TABLE_ROWS_MAX + 1)
     show(({str(index): cell for index, cell in enumerate(row)} for row in rows[:TABLE_ROWS_MAX]), columns, mode)
     if len(rows) > TABLE_ROWS_MAX:
-        print(
-            f"WARN Only the first {TABLE_ROWS_MAX} rows are shown. Use --json or --into to get all rows.",
-            file=sys.stderr,
-        )
+        rule.reject(f"Only the first {TABLE_ROWS_MAX} rows are shown", remedy="Use --json or --into to get all rows")
 
 
 def list_columns(names: Sequence[str], types: Sequence[str]) -> list[Column]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import gc
 import shutil
-import sys
 import tempfile
 from collections.abc import Iterable
 from contextlib import closing
@@ -26,6 +25,7 @@ from commands.schemas.locator import has_registry, named_url, registry_of
 from commands.sql.columns import TypeOptions
 from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
+from commands.sql.fields import Problem
 from commands.sql.files import describe_guesses, is_file, is_parquet_file, load_file
 from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
 from commands.sql.losses import describe_losses
@@ -34,11 +34,11 @@ from commands.sql.scan import find_ranges, scan
 from commands.sql.store import CHUNK_ROWS, Workspace
 from commands.sql.syntax import Bounds, Node, Query, quote
 from commands.sql.table import Context, Table
+from commands.sql.text_order import describe_text_orders
 from commands.sql.topics import TopicTable
 from commands.sql.usage import find_usage
 from commands.terminal.progress import progress
-from commands.terminal.rows import output_mode
-from common.escaping import escape
+from commands.terminal.rows import output_mode, warn
 from common.exits import OK
 from common.interrupts import cleanup_on_interrupt
 from common.quantities import parse_size
@@ -76,8 +76,9 @@ def run_query(options: argparse.Namespace) -> int:
                 formulas = FormulaGuard(escapes=options.escape_formulas)
                 write_result(db, text, Path(options.into), formulas, loader.rows_per_chunk)
             else:
-                print_result(db, text, output_mode(options.shape))
+                print_result(db, text, output_mode(options.shape), options.result_rule)
         except duckdb.Error as error:
+            warn(*loader.list_hints())
             raise explain_error(error, options.query, loader.topics, loader.list_names(), loader.list_empty()) from None
     return OK
 
@@ -114,10 +115,13 @@ class _Loader:
     def list_empty(self) -> list[str]:
         return [table.name for table in self._tables if isinstance(table, TopicTable) and not table.count]
 
+    def list_hints(self) -> list[str]:
+        return [f"{table.name}: {hint}" for table in self._tables for hint in table.hints]
+
     def load(self) -> str:
         """Loads the topics and files that the query names, and checks the query's names and types.
 
-        Returns the query's text.
+        Returns the query's text. Raises ClientError if the result would be wrong, unless the user accepts that.
         """
         self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
         self._db.execute(DEFINE_UNESCAPE)
@@ -128,21 +132,22 @@ class _Loader:
         context = Context(self._workspace, usage, types)
         try:
             self._load_tables(query, context)
-            self._check_losses(query)
+            problems = self._find_problems(query)
+            self._warnings += (each.text for each in problems if not each.is_certain)
         finally:
-            for warning in self._warnings:
-                print(f"WARN {escape(warning)}.", file=sys.stderr)
+            warn(*self._warnings)
+        self._options.result_rule.reject(*(each.text for each in problems if each.is_certain))
         return query.text
 
-    def _check_losses(self, query: Query) -> None:
-        losses = list(describe_losses(self._db, query, self._tables))
-        if losses and not self._options.result_rule.is_accepted:
-            lines = "\n  ".join(["The result would be wrong, because columns would lose values:", *map(escape, losses)])
-            raise ClientError(
-                f"{lines}\nAccept the loss with --allow-partial. For values of another type, you can also choose the "
-                "column's type, as in `--type COLUMN=VARCHAR`."
-            )
-        self._warnings += losses
+    def _find_problems(self, query: Query) -> list[Problem]:
+        db, tables = self._db, self._tables
+        parquet_files = {each["table_name"] for each in query.tables if is_parquet_file(each["table_name"])}
+        return [
+            *(Problem(each, is_certain=True) for each in describe_losses(db, query, tables)),
+            *describe_text_orders(db, query, tables, parquet_files),
+            *describe_hidden_matches(db, query, tables),
+            *describe_quoted_keys(db, query, [each for each in tables if isinstance(each, TopicTable)]),
+        ]
 
     def _load_tables(self, query: Query, context: Context) -> None:
         names = {each["table_name"] for each in query.tables}
@@ -163,8 +168,6 @@ class _Loader:
         for path in context.types.types.keys() - context.types.used:
             raise ClientError(f"--type {path}: there is no such field{did_you_mean(path, self.list_names())}")
         self._warn(None, describe_guesses(query, files | set(self.topics)))
-        loaded = [table.name for table in self._tables if isinstance(table, TopicTable)]
-        self._warn(None, describe_quoted_keys(self._db, query.nodes, loaded))
 
     def _parse_types(self) -> TypeOptions:
         types = {}
@@ -233,7 +236,6 @@ class _Loader:
             is_named=named_url(self._options) is not None, has_registry=lambda: has_registry(self._options, client)
         )
         self._warn(topic, table.describe_problems())
-        self._warn(topic, describe_hidden_matches(self._db, query, context.usage, topic))
 
     def _warn(self, table: str | None, problems: Iterable[str]) -> None:
         self._warnings += (f"{table}: {problem}" if table else problem for problem in problems)

@@ -11,13 +11,14 @@ from typing import Final
 from commands.records.csv_cells import NULL_MARKERS
 from commands.sql.fields import FieldCounter, FieldPath, is_few
 from commands.sql.shapes import BIGINT, DOUBLE, HUGE, SMALL, TEXT, WIDE
+from commands.sql.store import FIELDS
 from commands.sql.syntax import quote
 
 NUMERIC_TEXT: Final = r"regexp_full_match(x, ' *[-+]?[0-9][0-9.,]*([eE][-+]?[0-9]+)? *')"
 REGIONAL_DATE: Final = "date"
-_NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_MARKERS)})"
+NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_MARKERS)})"
 LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$')
-    then regexp_replace(x, '[0-9]', '0', 'g') when {_NULL_MARKER} then null
+    then regexp_replace(x, '[0-9]', '0', 'g') when {NULL_MARKER} then null
     when regexp_matches(x, '^[0-9][0-9]?[-/.][0-9][0-9]?[-/.][0-9]{{4}}') then '{REGIONAL_DATE}' else '' end"""
 """An SQL expression that classifies the string `x` by its format.
 
@@ -48,6 +49,15 @@ NUMERIC_TYPE: Final = "case {} end".format(
     " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in NUMBER_FORMS.items())
 )
 """An SQL expression for the type of the number in the string `x`. It is NULL for other strings, including 007."""
+_LONG_FRACTIONS: Final = (
+    *(rf"[1-9][0-9]{{{digits - 1}}}\.[0-9]{{{17 - digits},}}[1-9]" for digits in range(1, 18)),
+    r"[1-9][0-9]{17,}\.[0-9]*[1-9]",
+    r"0\.0*[1-9][0-9]{16,}[1-9]",
+)
+_LONG_FRACTION: Final = rf"\b({'|'.join(_LONG_FRACTIONS)})[0-9]*([eE][-+]?[0-9]+)?"
+"""Matches a fraction with over 17 significant digits. No DOUBLE needs that many, so it would be rounded as one."""
+MAY_HAVE_LONG_FRACTION: Final = "regexp_matches(_value, '[0-9.]{19}')"
+_MARK: Final = "7.25e277"
 _CELL_FORMS: Final = {
     "BOOLEAN": "(?i)true|false",
     **NUMBER_FORMS,
@@ -74,6 +84,20 @@ def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) 
     return f"DECIMAL(38,{scale})" if is_few(misfits[scale], sizes.total()) else None
 
 
+def count_rounded_numbers(path: FieldPath, counter: FieldCounter) -> int:
+    """Counts the values of a field that DOUBLE would round."""
+    # DuckDB rounds a fraction as it parses the JSON. So a long one is first replaced with a number that stands out.
+    marked = f"regexp_replace({FIELDS}, '{_LONG_FRACTION}', '{_MARK}', 'g')"
+    is_marked = f"abs(try_cast(x as double)) = {_MARK}"
+    return counter.count_by(path, f"{is_marked} or {_is_rounded_integer(DOUBLE)}", marked)[True]
+
+
+def _is_rounded_integer(type_: str) -> str:
+    # An integer that is too long for HUGEINT counts as rounded.
+    is_rounded = f"coalesce(try_cast(x as hugeint) != try_cast(try_cast(x as {type_}) as hugeint), true)"
+    return f"(regexp_full_match(x, ' *-?[0-9]+ *') and {is_rounded})"
+
+
 def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) -> str:
     """Infers an SQL type, such as DATE or BIGINT, for a text field of a local file.
 
@@ -86,7 +110,7 @@ def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) ->
     cases = " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in forms.items())
     is_plain_text = "not regexp_matches(x, '^ *[-+0-9tfTF]')"  # One cheap test settles most cells.
     counts = counter.count_by(
-        path, f"case when {_NULL_MARKER} then null when {is_plain_text} then '' {cases} else '' end"
+        path, f"case when {NULL_MARKER} then null when {is_plain_text} then '' {cases} else '' end"
     )
     del counts[None]
 
@@ -126,23 +150,17 @@ def describe_misfit(type_: str) -> str | None:
     """
     if type_ in (TEXT, "JSON"):
         return None
-    failed = describe_loss(type_)
+    failed = f"try_cast({cast_input('x', type_)} as {type_}) is null"
     if type_.startswith("DECIMAL") or type_.endswith(("INT", "INTEGER")):
         return f"{failed} or {_SCALE} > {scale_of(type_)}"
     if type_ == "DATE":
         return f"{failed} or regexp_matches(x, '[Tt ][0-9:]*[1-9]')"
     if type_.startswith(("TIME", "INTERVAL")):
-        return rf"{failed} or regexp_matches(x, '\.[0-9]{{6}}0*[1-9]')"
+        digits = 9 if type_.endswith("_NS") else 6
+        return rf"{failed} or regexp_matches(x, '\.[0-9]{{{digits}}}0*[1-9]')"
     if type_ in (DOUBLE, "FLOAT"):
-        is_rounded = f"try_cast(x as hugeint) != try_cast(try_cast(x as {type_}) as hugeint)"
-        return f"{failed} or (regexp_full_match(x, '-?[0-9]+') and {is_rounded})"
+        return f"{failed} or {_is_rounded_integer(type_)} or regexp_matches(x, '{_LONG_FRACTION}')"
     return failed
-
-
-def describe_loss(type_: str, *, is_cell: bool = False) -> str:
-    """Returns an SQL condition that is true if the text `x` would become NULL. A CSV cell such as NA means that."""
-    failed = f"try_cast({cast_input('x', type_)} as {type_}) is null"
-    return f"{failed} and not {_NULL_MARKER}" if is_cell else failed
 
 
 def cast_input(text: str, type_: str) -> str:
@@ -151,7 +169,7 @@ def cast_input(text: str, type_: str) -> str:
     For TIMESTAMPTZ and TIMETZ, the text is converted to upper case. RFC 3339 allows a lower-case `t` and `z`, but
     DuckDB does not.
     """
-    return f"upper({text})" if type_ in ("TIMESTAMPTZ", "TIMETZ") else text
+    return f"upper({text})" if type_.startswith(("TIMESTAMPTZ", "TIMETZ")) else text
 
 
 def scale_of(type_: str) -> int:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain
@@ -60,6 +60,15 @@ def operands(node: Node) -> Iterator[Node]:
                 yield from [each] if "class" in each else operands(each)
 
 
+def substitute(tree: Any, replacements: Mapping[int, Node]) -> Any:
+    """Returns a copy of a syntax tree, in which the nodes with the given ids are replaced. Their aliases stay."""
+    if id(tree) in replacements:
+        return {**replacements[id(tree)], "alias": tree["alias"]}
+    if isinstance(tree, dict):
+        return {key: substitute(value, replacements) for key, value in tree.items()}
+    return [substitute(each, replacements) for each in tree] if isinstance(tree, list) else tree
+
+
 def calls(node: Node, functions: re.Pattern[str]) -> bool:
     return bool(functions.fullmatch(node.get("function_name", "").lower()))
 
@@ -100,6 +109,14 @@ class Query:
         for each in call["arguments"]:
             yield (each["name"] or each["expression"].get("left", {}).get("column_names", [""])[0]).lower()
 
+    @property
+    def is_repeatable(self) -> bool:
+        """Whether the query has the same result each time that it runs."""
+        return not any(each.get("sample") or calls(each, _VOLATILE) for each in self.nodes)
+
+    def find_uses(self, table: str) -> list[Node]:
+        return [each for each in self.tables if each["table_name"].lower() == table.lower()]
+
     def find_conditions(self, table: Node) -> Iterator[Node]:
         """Yields the conditions that AND joins in the WHERE clause of a SELECT that reads only `table`."""
         select = next((each for each in self.nodes if each.get("from_table") is table), {})
@@ -107,7 +124,16 @@ class Query:
 
     def format(self, expression: Node) -> str:
         """Returns an expression as SQL."""
-        return self._unparse({**self._parse("select 1"), "select_list": [expression]}).removeprefix("SELECT ")
+        select = {**self._parse("select 1"), "select_list": [{**expression, "alias": ""}]}
+        return self._unparse(select).removeprefix("SELECT ")
+
+    def parse_expression(self, text: str) -> Node:
+        expression: Node = self._parse(f"select {text}")["select_list"][0]
+        return expression
+
+    def rewrite(self, replacements: Mapping[int, Node]) -> str:
+        """Returns the query as SQL, with other expressions in place of the nodes that have the given ids."""
+        return self._unparse(substitute(self._root, replacements))
 
     def find_bounds(self, table: Node) -> Bounds:
         """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.

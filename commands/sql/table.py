@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 from admin.columns import Data
-from commands.sql import scalar_types, shapes
+from commands.sql import shapes
 from commands.sql.columns import ColumnPlanner, Origin, TypeOptions
-from commands.sql.fields import FieldCounter, Loss
+from commands.sql.fields import FieldCounter, Loss, TextField
 from commands.sql.store import RowStore, Workspace
 from commands.sql.syntax import quote
 from commands.sql.usage import Usage
@@ -22,6 +22,8 @@ META: Final = ("_partition", "_offset", "_time", "_key", "_value", "_headers")
 _OBJECT: Final = msgspec.json.Decoder(dict)
 _STRING_OR_NON_FINITE: Final = re.compile(rb'("(?:[^"\\]++|\\.)*+"?)|\b(?:NaN|Infinity)\b')
 _IS_UNREADABLE: Final = "not is_object and _value not in ('', 'null')"
+_IS_BROKEN_OBJECT: Final = r"""not is_object and regexp_matches(_value, '^\s*"?\{\s*\\?["'']')"""
+"""Matches a value that was meant as a JSON object, but is invalid or was encoded twice."""
 
 
 class Context(NamedTuple):
@@ -48,6 +50,9 @@ class Table:
         self.store = RowStore(context.workspace, [*(meta or ["_value"]), *hidden])
         self._check = shapes.compile_check(self.shape)
         self._misses = 0
+        self.text_columns = [name for name in meta if name in ("_key", "_value", "_headers")]
+        self.text_fields: list[TextField] = []
+        self.hints: list[str] = []
         self._warnings: list[str] = []
         self.losses: list[Loss] = []
         self._source = ""
@@ -95,6 +100,7 @@ class Table:
         planner = ColumnPlanner(self.name, self._origin, counter, self._context.usage, self._context.types)
         fields = planner.plan(self.shape, META if self._meta else ())
         self._warnings, self.losses, self._source = planner.warnings, planner.losses, source
+        self.text_fields, self.hints = planner.text_fields, planner.hints
         if fields and (count := counter.count_rows(_IS_UNREADABLE)):
             names = tuple(name for name in self.shape.fields or () if name.lower() not in self._meta)
             loss = Loss(names, "with no JSON object: NULL in all fields", lambda rows: rows.count_rows(_IS_UNREADABLE))
@@ -103,6 +109,9 @@ class Table:
                 self.losses.insert(0, loss)
             elif any(self._context.usage.uses([name]) for name in names):
                 self._warnings.insert(0, loss.describe(count))
+                text = "with invalid JSON: NULL in all fields"
+                broken = Loss(names, text, lambda rows: rows.count_rows(_IS_BROKEN_OBJECT))
+                self.losses += [broken] if broken.count(counter) else []
         self._columns = ", ".join([f"unnest({fields})"] * bool(fields) + self._meta) or "null as _value"
         for schema in self._schemas:
             db.execute(f"create or replace view {schema}.{quote(self.name)} as {self._select(schema, self._columns)}")
@@ -115,25 +124,26 @@ class Table:
 
         The conditions refer to the view as `alias`. With a `limit`, only the first of those rows are included.
         """
-        stored = ", ".join(["_value", "is_object", "resolved", *self._hidden])
+        stored = ", ".join([*(self.text_columns or ["_value"]), "is_object", "resolved", *self._hidden])
         rows = self._select(schema, f'{self._columns}, struct_pack({stored}) as "stored row"')
         where = " and ".join(f"({each})" for each in conditions) or "true"
         return f'(select unnest("stored row") from ({rows}) {quote(alias)} where {where} limit {limit or "all"})'
+
+    def redefine_views(self, replacement: str) -> list[str]:
+        """Returns the statements that change a column of the table's views, as in `unquote(_key) as _key`."""
+        selects = {schema: self._select(schema, self._columns) for schema in self._schemas}
+        return [
+            f"create or replace view {schema}.{quote(self.name)} as select * replace ({replacement}) from ({select})"
+            for schema, select in selects.items()
+        ]
 
     def _select(self, schema: str, columns: str) -> str:
         """Returns the SELECT statement of the table's view in `schema`."""
         return f"select {columns} from {self._source}"
 
     def describe_problems(self) -> Iterator[str]:
-        """Yields the warnings about this table. For example, a column's SQL type may be unable to represent all loaded
-        values.
-        """
+        """Yields the warnings about this table, none of which shows that the query's result is wrong."""
         yield from self._warnings
-        for name in ("_key", "_value"):
-            if name in self._meta and name in self._context.usage.sorted:
-                counter = FieldCounter(self._context.workspace.db, self._source)
-                if scalar_types.sorts_unlike_numbers(counter.count_column_by(name, scalar_types.LAYOUT)):
-                    yield f"{name} has numbers as text, which sort as text. Cast it, as in {name}::DOUBLE"
 
     def list_names(self) -> Iterator[str]:
         """Yields the names of all columns and nested fields, including those that the query does not use."""

@@ -6,21 +6,13 @@ because another field has the same name.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from commands.sql.lineage import Access, Lineage
-from commands.sql.syntax import Node, calls, operands, walk
-
-_SORTING: Final = re.compile(
-    r"(arg_?)?(min|max)(_by|_null)?|greatest|least|median|quantile.*|(list|array)_(min|max|.*sort)"
-)
-_MATCHING: Final = re.compile(r"!?~~[*~]?|.*like.*|regexp_.*|starts_with|ends_with|contains|lower|upper|len|length")
-_PASSING: Final = re.compile(r"unnest|first|last|any_value|list|ifnull|nullif|->|.*_extract|map_values")
-"""Matches the SQL functions, by name, that return all or part of a column's value without changing its type."""
+from commands.sql.syntax import Node
 
 
 @dataclass
@@ -36,14 +28,6 @@ class Usage:
     """The names that come before a dot in a column reference, such as `customer` in `customer.city`."""
     steps: set[tuple[str, str]] = field(default_factory=set)
     """The pairs of adjacent names in column references, such as (`customer`, `city`) in `customer.city`."""
-    sorted: set[str] = field(default_factory=set)
-    """The names of the columns and fields that the query sorts, or compares with an operator such as `<`, without
-    casting them first. `*` stands for all columns.
-    """
-    matched: set[str] = field(default_factory=set)
-    """The names of the columns and fields that the query compares for equality, or uses as text, without casting them
-    first.
-    """
     spellings: set[str] = field(default_factory=set)
     """The column and field names in the letter case in which the query writes them."""
     accesses: set[Access] = field(default_factory=set)
@@ -62,9 +46,6 @@ class Usage:
 
     def steps_into(self, name: str) -> bool:
         return name.lower() in self.prefixes
-
-    def sorts(self, name: str) -> bool:
-        return not self.sorted.isdisjoint((name.lower(), "*"))
 
 
 class FieldUsage(NamedTuple):
@@ -107,10 +88,6 @@ def _step(accesses: set[Access]) -> set[Access]:
 def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
     usage = Usage(accesses=Lineage(nodes).find_all())
     whole_rows = {(each["alias"] or each["table_name"]).lower() for each in tables}
-    aliases: dict[str, list[Node]] = {}
-    for each in nodes:
-        if each.get("class") and each.get("alias"):
-            aliases.setdefault(each["alias"].lower(), []).append(each)
     for each in nodes:
         for *prefixes, last in find_references(each):
             usage.spellings.update(prefixes, [last])
@@ -124,11 +101,6 @@ def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
             or each.get("column_name_alias")
             or each.get("column_names", [""])[-1].lower() in whole_rows
         )
-        for operand in _find_sorted(each):
-            usage.sorted.update(_find_sources(operand, dict(aliases)))
-        kind = each.get("type")
-        if kind in ("COMPARE_EQUAL", "COMPARE_NOTEQUAL", "COMPARE_IN", "COMPARE_NOT_IN") or calls(each, _MATCHING):
-            usage.matched.update(name for operand in operands(each) for name in _find_sources(operand, dict(aliases)))
     usage.names = usage.whole | usage.prefixes
     return usage
 
@@ -138,37 +110,3 @@ def find_references(node: Node) -> Iterator[list[str]]:
     yield from ([name] for name in node.get("using_columns", ()))
     if node.get("class") == "FUNCTION" and len(path := node["qualified_name"]["path"]) > 1:
         yield path[:-1]  # `city.upper()` is `upper(city)`.
-
-
-def _find_sorted(node: Node) -> Iterator[Node]:
-    """Yields the expressions that a syntax tree node sorts (as ORDER BY does) or compares by order (as `<` does)."""
-    kind = str(node.get("type"))
-    if "LESSTHAN" in kind or "GREATERTHAN" in kind or "BETWEEN" in kind or calls(node, _SORTING):
-        yield from operands(node)
-    if node.get("show_type") == "SUMMARY":
-        yield {"class": "STAR"}
-    yield from (each["expression"] for each in node.get("orders", ()) if "expression" in each)
-    for modifier in node.get("modifiers", ()):
-        for expression in (each["expression"] for each in modifier.get("orders", ())):
-            if (position := expression.get("literal", {}).get("text", "")).isdecimal():
-                selected: list[Node] = next((each["select_list"] for each in walk(node) if "select_list" in each), [])
-                yield from selected[int(position) - 1 : int(position)] or selected
-
-
-def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
-    """Yields the names of the columns whose values an expression may return unchanged, such as `a` for `first(a)`.
-
-    Aliases are followed. Each alias is removed from `aliases` when it is used, which prevents endless recursion.
-    """
-    kind = expression["class"]
-    if kind == "STAR":
-        yield "*"
-    for name in map(str.lower, expression.get("column_names", ())):
-        yield name
-        for each in aliases.pop(name, ()):
-            yield from _find_sources(each, aliases)
-    if expression.get("type") in ("STRUCT_EXTRACT", "ARRAY_EXTRACT") or calls(expression, re.compile("->>?")):
-        yield from (each["literal"].get("text", "").lower() for each in operands(expression) if "literal" in each)
-    if kind in ("OPERATOR", "CASE") or calls(expression, _PASSING):
-        for each in operands(expression):
-            yield from _find_sources(each, aliases)

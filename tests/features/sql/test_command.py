@@ -28,7 +28,7 @@ def test_types_come_from_all_values(sql):
     assert sql.partial_rows("select mixed, lossy from types where _offset > 2999", parse_float=Decimal) == [
         [None, 2**53 + 1]
     ]
-    assert sql.errors == "WARN types: 1 value of mixed with a type other than number: NULL in that column.\n"
+    assert sql.errors.startswith("barnabas: warning: types: 1 value of mixed with a type other than number: NULL in")
 
 
 def test_values_and_fields_that_do_not_fit_are_counted(sql):
@@ -37,7 +37,9 @@ def test_values_and_fields_that_do_not_fit_are_counted(sql):
     assert sql.partial_rows("select count(*), sum(n), count(_value), sum(id) from (from odd)") == [[9, 3, 8, 1]]
     assert "odd: 5 values with no JSON object" in sql.errors
     assert "odd: 1 value not decoded" in sql.errors
-    assert [f'1 value with the field "{name}"' in sql.errors for name in ("id", "ID", "_time")] == [False, True, True]
+    assert [f'1 value with the field "{name}"' in sql.errors for name in ("id", "ID", "_time")] == [False, True, False]
+    assert sql.partial_rows("select * exclude (id) from odd limit 1") and 'the field "_time"' in sql.errors
+    assert sql.rows("select _time from odd") and 'the field "_time"' in sql.errors
 
 
 def test_logical_types_and_a_schema_that_changed(sql):

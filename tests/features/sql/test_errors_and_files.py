@@ -1,6 +1,7 @@
 """Messages, output, memory, and local files."""
 
 import csv
+import gzip
 import json
 
 import pytest
@@ -78,11 +79,18 @@ def test_a_csv_file_keeps_its_cells_or_the_guess_is_reported(sql, tmp_path, enco
     assert sql.run(f"select min(version) v from '{file}'", "--type", "version=VARCHAR") == (0, '{"v":"1.10"}\n')
 
 
-def test_null_markers_and_regional_dates_in_a_csv_file_get_a_warning(sql, tmp_path):
+def test_null_markers_get_a_warning_and_regional_dates_are_not_ordered_as_text(sql, tmp_path):
     file = tmp_path / "r.csv"
     file.write_text("n,born,seen\n9,31.01.1990,2026-01-31\n100,01.02.1991,2026-01-31T10:00\n" + "NA,NA,NA\n" * 9)
-    assert sql.rows(f"select max(n), hour(max(seen)), min(born) from '{file}'") == [[100, 10, "01.02.1991"]]
-    assert "9 values of n cannot be converted to BIGINT" in sql.errors and "born has dates such as" in sql.errors
+    assert sql.rows(f"select max(n), hour(max(seen)) from '{file}'") == [[100, 10]]
+    assert "9 values of n with a text such as NA" in sql.errors
+    assert sql.partial_rows(f"select min(born) from '{file}'") == [["01.02.1991"]]
+    assert "born has dates such as" in sql.errors
+    # Their order is right if the day comes first, and wrong if the month does, or the other way round.
+    file.write_text("born\n01/02/1990\n02/01/1990\n")
+    assert sql.rows(f"select min(born) from '{file}'") and "born has dates such as" in sql.errors
+    file.write_text("born\n01/02/1990\n02/03/1990\n")
+    assert sql.rows(f"select min(born) from '{file}'") and sql.errors == ""
 
 
 def test_a_json_file_is_read_like_a_topic(sql, tmp_path):
@@ -97,11 +105,49 @@ def test_a_json_file_is_read_like_a_topic(sql, tmp_path):
 
 def test_each_guess_of_duckdb_is_reported(sql, tmp_path):
     (tmp_path / "a.csv").write_text("1,NO\n2,NO\n")
-    for table in "'{}/a.csv'", "'{}/*.csv'", "read_csv('{}/a.csv')":
+    for table in "'{}/*.csv'", "read_csv('{}/a.csv')":
         assert len(sql.rows(f"from {table.format(tmp_path)}")) == 2
         assert sql.errors.count("DuckDB guesses") == 1
     sql.rows(f"from read_csv('{tmp_path}/a.csv', all_varchar = true)")
     assert sql.errors == ""
+
+
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [
+        (b"\xef\xbb\xbfSales 2026;;\r\nid;name;total\r\n1;Ann;9\r\n2;Bob;100\r\n", "column 2 has data, but no name"),
+        (b"1,Ann,9\n2,Bob,100\n", "should name the columns"),
+        (b"id,name,total,note\n1,Ann,9\n2,Bob,100,x\n", "Line 2 has 3 cells"),
+        (b"id,id,total\n1,1,9\n2,2,100\n", "two columns have the name"),
+        (b'{"id": 1, "name": "Ann", "total": 9}\n{"id": 2, "name": "Bob", "total": 100}\n', "looks like JSON"),
+    ],
+    ids=["title", "no header", "short row", "repeated name", "JSON"],
+)
+def test_a_rejected_csv_file_fails_with_its_cause_and_a_call_that_reads_it(sql, tmp_path, data, cause):
+    file = tmp_path / "it's.csv"
+    file.write_bytes(data)
+    assert sql.run(f'select count(*) from "{file}"', "--allow-partial") == (1, "") and cause in sql.errors
+    call = sql.errors.splitlines()[-1]
+    assert sql.rows(f"select count(*), max(#3) from {call}") == [[2, 100]]
+
+
+def test_a_csv_file_may_be_empty_or_compressed_but_must_be_unicode(sql, tmp_path):
+    file = tmp_path / "a.csv"
+    for data in b"", b"\n", b"id,name\n":
+        file.write_bytes(data)
+        assert (sql.rows(f"select count(*) from '{file}'"), sql.errors) == ([[0]], "")
+    file.write_bytes("name\nZoë\n".encode("cp1252"))
+    assert sql.run(f"from '{file}'") == (1, "") and "Line 2 is not UTF-8. Save the file as UTF-8" in sql.errors
+    file.write_bytes(gzip.compress(b"name\nAnn\n"))
+    assert sql.run(f"from '{file}'") == (1, "") and "is compressed with gzip" in sql.errors
+    assert sql.rows(f"from '{file.rename(tmp_path / 'a.csv.gz')}'") == [["Ann"]]
+
+
+def test_a_table_that_is_cut_off_fails(sql, monkeypatch):
+    monkeypatch.setattr("commands.sql.output.TABLE_ROWS_MAX", 3)
+    assert sql.run("from range(3)", "--table")[0] == 0
+    assert sql.run("from range(4)", "--table")[0] == 1 and "Only the first 3 rows" in sql.errors
+    assert sql.run("from range(4)", "--table", "--allow-partial")[0] == 0 and "Only the first 3 rows" in sql.errors
 
 
 def test_formulas_are_escaped_unless_that_is_turned_off(sql, tmp_path):

@@ -8,7 +8,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import SerializationContext
 
-from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
+from commands.sql.keys import DEFINE_UNQUOTE, find_quoted_keys
 from commands.sql.syntax import Query
 from tests.unit.schemas.support import record
 
@@ -64,17 +64,19 @@ def db():
         "select _key from typed union all select login from plain",
     ],
 )
-def test_a_comparison_warns_exactly_if_the_quotes_hide_its_match(db, query):
-    warnings = list(describe_quoted_keys(db, Query(db, query).nodes, ["typed", "other", "plain"]))
-    assert [each.partition(":")[0] for each in warnings] == ([] if db.execute(query).fetchall() else ["typed"])
+def test_a_comparison_is_suspect_exactly_if_the_quotes_hide_its_match(db, query):
+    suspects = find_quoted_keys(db, Query(db, query).nodes, ["typed", "other", "plain"])
+    assert suspects == ([] if db.execute(query).fetchall() else ["typed"])
 
 
-def test_the_warning_names_the_expression_for_the_plain_string(sql):
+def test_the_error_names_the_expression_for_the_plain_string(sql):
     name = 'Zoë "Z" \\'
     with sql.producer("logins") as producer:
         producer.produce("logins", json.dumps({"login": name}), serialize_key(sql, "logins", "string", name))
         producer.produce("logins", json.dumps({"login": '"x'}), '"x')
-    assert sql.rows("select count(*) from latest.logins where _key = login") == [[1]]
+    for query in """select _key from logins where _key = '"x' or _key = 'nobody'""", "from logins where _key != 'a'":
+        assert sql.rows(query) and sql.errors == ""
+    assert sql.partial_rows("select count(*) from latest.logins where _key = login") == [[1]]
     assert "logins: _key has JSON quotes" in sql.errors and "unquote(_key)" in sql.errors
     assert (sql.rows("select count(*) from logins where unquote(_key) = login"), sql.errors) == ([[2]], "")
 

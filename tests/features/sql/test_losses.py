@@ -33,6 +33,47 @@ def test_text_is_no_loss_in_a_topic_of_text(sql):
     assert sql.partial_rows("select sum(n) from undecoded") == [[10]]
 
 
+def test_invalid_objects_are_a_loss_even_if_most_values_are(sql):
+    sql.fill("mostly_invalid", ['{"n": 10,}', json.dumps(GOOD), "{'n': 10}", "text", GOOD])
+    assert sql.partial_rows("select sum(n) from mostly_invalid") == [[10]] and "3 values with invalid" in sql.errors
+
+
+def test_a_star_fails_if_fields_have_no_column(sql):
+    sql.fill("widest", [json.dumps({f"f{index}": index for index in range(502)})])
+    assert sql.run("from widest") == (1, "") and "beyond the first 500" in sql.errors
+    assert (sql.rows("select f501 from (from widest)"), sql.errors) == ([[501]], "")
+
+
+@pytest.mark.parametrize(
+    ("suffix", "text", "type_", "exact"),
+    [
+        ("json", '{"a": 1.5, "x": 12345678901234567.89}', "DECIMAL(38,2)", "12345678901234567.89"),
+        ("json", '{"a": 1.5, "x": -0.1234567890123456789}', "DECIMAL(38,19)", "-0.1234567890123456789"),
+        ("csv", "a,x\n1.5,0.1234567890123456789", "VARCHAR", "0.1234567890123456789"),
+        ("csv", "a,x\n1.5,2026-01-31T10:00:00.123456789+01", "TIMESTAMPTZ_NS", "2026-01-31 09:00:00.123456789+00"),
+    ],
+)
+def test_a_value_is_rounded_only_on_request(sql, tmp_path, suffix, text, type_, exact):
+    file = tmp_path / f"a.{suffix}"
+    file.write_text(text)
+    query = f"select x::text as x from '{file}'"
+    assert sql.partial_rows(query) != [[exact]] and "rounded" in sql.errors
+    assert sql.run(query, "--type", f"x={type_}") == (0, f'{{"x":"{exact}"}}\n')
+    assert (sql.rows(f"select a from '{file}'"), sql.errors) == ([[1.5]], "")
+
+
+def test_what_a_double_holds_is_not_taken_for_rounded(sql):
+    numbers = [
+        "0.30000000000000004",
+        "0.10000000000000001",
+        "0.00012345678901234567",
+        "1.5000000000000000000",
+        "1e300",
+    ]
+    sql.fill("doubles", [f'{{"x": {each}, "s": "0.1234567890123456789"}}' for each in numbers])
+    assert (sql.rows("select x from doubles"), sql.errors) == ([[float(each)] for each in numbers], "")
+
+
 def test_a_nested_value_that_is_no_object_is_a_loss(sql):
     sql.fill("twice", [*['{"p": {"n": 100}}'] * 9, json.dumps({"p": '{"n": 100}'})])
     assert sql.partial_rows("select sum(p.n) from twice") == [[900]]
@@ -147,7 +188,7 @@ def test_only_the_rows_and_columns_that_are_read_count(sql, query, expected):
             for key in range(10):
                 producer.produce("corrected", '{"id": 1, "n": 10, "c": {"a": 1, "b": 1}}', f"k{key}")
     if expected is None:
-        assert sql.run(query.format("corrected")) == (1, "") and "would lose values" in sql.errors
+        assert sql.run(query.format("corrected")) == (1, "") and "with a type other than number" in sql.errors
     else:
         assert (sql.rows(query.format("corrected")), sql.errors) == ([[expected]], "")
 

@@ -32,38 +32,22 @@ def test_numbers_in_strings_are_converted_and_a_loss_fails_the_query(sql):
     assert sql.run("describe totals")[0] == 0
 
 
-def test_a_mixed_column_gets_a_warning_whose_option_works(sql):
+def test_a_mixed_column_is_json_unless_it_is_given_a_type(sql):
     fill(sql, "mixed", *({"a": {"n": n}, "b": 1} for n in (9, "100", 20, "3.5", "none", 1, "x", "y")))
     assert (sql.rows("select sum(b) from mixed"), sql.errors) == ([[8]], "")
-    sql.rows("select max(a.n) from mixed")
+    assert (sql.rows("select a.n from mixed limit 9")[:2], sql.errors) == ([[9], ["100"]], "")
+    assert sql.partial_rows("select max(a.n) from mixed") == [[9]] and "sort as text" in sql.errors
+    assert sql.run("select sum(a.n) from mixed") == (1, "")
     assert "a.n has mixed types (5 strings, 3 numbers)" in sql.errors and "`--type a.n=DOUBLE`" in sql.errors
     assert sql.run("select max(a.n) n from mixed", "--type", "a.n=DOUBLE") == (0, '{"n":100.0}\n')
-    assert sql.errors == "WARN mixed: 3 values of a.n cannot be converted to DOUBLE exactly: NULL or rounded.\n"
+    assert (
+        sql.errors
+        == "barnabas: warning: mixed: 3 values of a.n cannot be converted to DOUBLE exactly: NULL or rounded\n"
+    )
     assert sql.run("select min(a.n) n from mixed", "--type", "mixed.A.n=int") == (0, '{"n":1}\n')
     assert "4 values of a.n cannot be converted to INTEGER" in sql.errors
     for option, cause in ("bb=int", "no such field; did you mean b?"), ("b=integr", "expected a SQL type"):
         assert sql.run("from mixed", "--type", option)[0] == 1 and cause in sql.errors
-
-
-@pytest.mark.parametrize(
-    ("query", "is_sorted"),
-    [
-        ("select max(n) from {}", True),
-        ("select n as m from {} order by m", True),
-        ("select 1, n from {} order by 2", True),
-        ("from {} order by all", True),
-        ("select 1 from {} where n > '5'", True),
-        ("select max(_value) from {}_plain", True),
-        ("select max(n::int), max(zip) from {}", False),
-        ("select n from {} where n = '9'", False),
-    ],
-)
-def test_numbers_in_strings_never_sort_without_a_warning(sql, query, is_sorted):
-    if sql.run("from strings_plain")[0]:
-        fill(sql, "strings", {"n": "9", "zip": "01234"}, {"n": "100", "zip": "99999"})
-        fill(sql, "strings_plain", 9, 100)
-    sql.rows(query.format("strings"))
-    assert ("sort as text" in sql.errors) == is_sorted
 
 
 def test_the_most_frequent_spelling_gets_the_column(sql):
@@ -75,16 +59,12 @@ def test_the_most_frequent_spelling_gets_the_column(sql):
 def test_a_wide_object_and_extreme_numbers_keep_numeric_order(sql):
     wide = {f"k{index}": index for index in range(600)}
     values = [
-        {"m": {**wide, "n": n}, "id": 2**60 + n, "far": far} for n, far in ((9, 1e300), (100, 2**60), (5, 1e-300))
+        {"m": {**wide, "n": n}, "id": 2**60 + n, "far": far} for n, far in ((9, 1e300), (100, 2**60 + 1), (5, 1e-300))
     ]
     fill(sql, "extreme", *values, {"id": 10**50})
     assert sql.partial_rows("select max(m.n), max(id), max(far) from extreme") == [[100, 2**60 + 100, 1e300]]
-    assert (
-        "1 value of id cannot be converted to DECIMAL(38,0)" in sql.errors
-        and "numbers of far, so they are rounded" in sql.errors
-    )
-    sql.rows("select m from extreme order by m['n']")
-    assert "m is JSON, which sorts and compares as text" in sql.errors
+    assert "1 value of id cannot be converted to DECIMAL(38,0)" in sql.errors and "1 value of far" in sql.errors
+    assert sql.partial_rows("select m from extreme order by m['n']") and "m.n has numbers that sort" in sql.errors
 
 
 def test_json_schema_gives_times_and_maps_their_types(sql):
@@ -111,8 +91,7 @@ def test_avro_gives_maps_and_unions_of_numbers_their_types(sql):
     sql.fill_with_schemas("avro_types", "AVRO", [(json.dumps(schema), values)])
     found = sql.rows("select max(m.a.price)::text, max(u), min(u), list(u order by u)[2] from avro_types")
     assert (found, sql.errors) == ([["12345678901234567890.01", 100.5, "-Infinity", 9]], "")
-    sql.rows("select max(s) from avro_types")
-    assert "s has mixed types (2 numbers, 1 string)" in sql.errors
+    assert sql.partial_rows("select max(s) from avro_types") and "s has numbers that sort as text" in sql.errors
 
 
 def test_the_records_of_a_topic_with_a_union_share_their_columns(sql):

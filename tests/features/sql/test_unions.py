@@ -169,5 +169,8 @@ def test_the_branches_of_a_json_schema_keep_their_nested_formats(sql):
     values = [{"data": {name: "2026-03-02T08:00:00+02:00"}} for name in ("sold", "lost")]
     sql.fill_with_schemas("one_of", "JSON", [(schema, values)])
     assert (sql.rows("select hour(max(data.sold)), hour(max(data.lost)) from one_of"), sql.errors) == ([[6, 6]], "")
-    sql.rows("select max(due) from one_of")
-    assert "due has mixed types (DATE, TIMESTAMPTZ)" in sql.errors
+    assert sql.run("select hour(due) from one_of")[0] == 1 and "due has mixed types (DATE, TIMESTAMPTZ)" in sql.errors
+    assert sql.rows("select max(due) from one_of") == [[None]] and sql.errors == ""
+    days = [{**values[0], "due": "2026-03-02"}, {**values[1], "due": "2026-03-02T01:00:00+09:00"}]
+    sql.fill_with_schemas("due_days", "JSON", [(schema, days)])
+    assert sql.partial_rows("select max(due) from due_days") and "due has times of several types" in sql.errors
