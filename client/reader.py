@@ -22,6 +22,7 @@ from client.connection import Connection, InFlightRequest
 from client.errors import RefusedError, UnreachableError, UnsupportedApiError, with_remedy
 from client.leader_epochs import LeaderEpochs
 from client.offsets import UNKNOWN, offsets_from
+from client.topics import ask_metadata
 from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
@@ -152,7 +153,7 @@ class Reader:
 
     def partitions(self) -> list[TopicPartition]:
         """Returns all partitions of the cluster. Raises ClientError without retrying."""
-        response = self._client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
+        response = ask_metadata(self._client)
         return [
             TopicPartition(topic.name, each.partition_index)
             for topic in response.topics
@@ -474,9 +475,7 @@ class Reader:
             if start < self._end_of(response):
                 return []
             return [Fetched(partition, start, is_at_end=True, high_watermark=response.high_watermark)]
-        assert isinstance(response.records, bytes | bytearray | memoryview)
-        aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
-        fetched = Fetched(partition, start, response.records, aborted)
+        fetched = Fetched.from_response(partition, start, response)
         try:
             position, epoch = next_position(fetched)
         except DecodeError:

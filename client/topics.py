@@ -88,12 +88,18 @@ class _Sender:
             raise
 
 
+def ask_metadata(client: Client) -> MetadataResponse:
+    """Asks for the brokers and all topics. Raises ClientError without retrying."""
+    response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
+    check(response.error_code)
+    return response
+
+
 def topic_names(client: Client) -> list[str]:
     """Returns the names of all topics, sorted."""
 
     def attempt() -> list[str]:
-        response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
-        check(response.error_code)
+        response = ask_metadata(client)
         return sorted(topic.name for topic in response.topics if topic.name is not None and not topic.error_code)
 
     return client.retry(attempt)
@@ -126,7 +132,7 @@ def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:
     """Returns the brokers and all topics from one Metadata response."""
 
     def attempt() -> tuple[ClusterMetadata, list[Topic]]:
-        response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
+        response = ask_metadata(client)
         return client.learn(response), _topics_in(response, is_lenient=True)
 
     return client.retry(attempt)

@@ -32,7 +32,7 @@ from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.listeners import collect_listeners
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.log_dirs import collect_log_dirs
-from admin.diagnosis.metadata import ask_metadata, brokers_of, topics_of
+from admin.diagnosis.metadata import brokers_of, topics_of
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
@@ -67,7 +67,7 @@ from client.offsets import offsets_from
 from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
-from client.topics import describe_topics
+from client.topics import ask_metadata, describe_topics
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from config.single_node import CLUSTER_ID_KEY
 from protocol.constants import MAX_TIMESTAMP

@@ -9,15 +9,7 @@ from __future__ import annotations
 from operator import attrgetter
 
 from admin.diagnosis.snapshot import Broker, Partition, Topic
-from client.client import Client
-from client.errors import check
-from protocol.messages.metadata import MetadataRequest, MetadataResponse
-
-
-def ask_metadata(client: Client) -> MetadataResponse:
-    response = client.ask(MetadataRequest(topics=None, allow_auto_topic_creation=False), MetadataResponse)
-    check(response.error_code)
-    return response
+from protocol.messages.metadata import MetadataResponse
 
 
 def brokers_of(response: MetadataResponse) -> list[Broker]:

@@ -18,7 +18,7 @@ from functools import partial
 from typing import Final
 
 from admin.diagnosis.down_nodes import list_replica_holders
-from admin.diagnosis.metadata import ask_metadata, brokers_of, topics_of
+from admin.diagnosis.metadata import brokers_of, topics_of
 from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
@@ -28,6 +28,7 @@ from client.groups import DEAD, EMPTY, SHARE
 from client.offsets import offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
 from client.subscriptions import Subscriptions, ask_subscriptions
+from client.topics import ask_metadata
 from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse

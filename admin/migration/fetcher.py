@@ -196,13 +196,10 @@ class Fetcher(Cluster):
 
 
 def _find_batches(partition: TopicPartition, start: int, result: FetchResponse.PartitionData) -> Fetched | None:
-    if not isinstance(result.records, bytes | bytearray | memoryview):
-        return None
+    fetched = Fetched.from_response(partition, start, result)
     with reporting_damage(partition):
-        if not any(each.next_offset > start for each in iter_batches(result.records, partial_tail=True)):
-            return None
-    aborted = [(each.first_offset, each.producer_id) for each in result.aborted_transactions or ()]
-    return Fetched(partition, start, result.records, aborted)
+        has_batches = any(each.next_offset > start for each in iter_batches(fetched.data, partial_tail=True))
+    return fetched if has_batches else None
 
 
 @contextmanager

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from heapq import heapify, heappop
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError
@@ -16,6 +16,9 @@ from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.control import ControlRecordType, decode_control_key
 from protocol.wire import Buffer
+
+if TYPE_CHECKING:
+    from protocol.messages.fetch import FetchResponse
 
 
 class Fetched(NamedTuple):
@@ -37,6 +40,14 @@ class Fetched(NamedTuple):
     """
     high_watermark: int = -1
     """Set with `is_at_end`. It is above `start` if an open transaction holds records back from read_committed."""
+
+    @classmethod
+    def from_response(cls, partition: TopicPartition, start: int, response: FetchResponse.PartitionData) -> Self:
+        """Converts one partition's part of the response to a fetch from the offset `start`."""
+        data = response.records or b""
+        assert isinstance(data, bytes | bytearray | memoryview)  # Only a broker's own responses refer to files.
+        aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
+        return cls(partition, start, data, aborted, response.error_code)
 
 
 def next_offset(fetched: Fetched) -> int:

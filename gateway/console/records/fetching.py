@@ -56,10 +56,7 @@ class SingleFetcher:
         if not response.records and not response.error_code and offset < end:
             raise UnreachableError(waiting_text(self._topic))
         self._leaders = known  # After a failure they are looked up again.
-        data = response.records or b""
-        assert isinstance(data, bytes | bytearray | memoryview)
-        aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
-        return Fetched(partition, offset, data, aborted, response.error_code, is_at_end=not data)
+        return Fetched.from_response(partition, offset, response)._replace(is_at_end=not response.records)
 
     def _ask(self, leader: int, partition: TopicPartition, offset: int) -> FetchResponse.PartitionData:
         """Sends one Fetch request with no wait time.

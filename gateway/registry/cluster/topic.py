@@ -130,8 +130,7 @@ class SchemasTopic:
             check(response.error_code)
             (result,) = response.responses[0].partitions
             check(result.error_code, operation="read", topic=self._options.topic)
-            assert result.records is None or isinstance(result.records, bytes | bytearray | memoryview)
-            return Fetched(self._partition, offset, result.records or b"")
+            return Fetched.from_response(self._partition, offset, result)
 
         return self._at_leader(attempt)
 
