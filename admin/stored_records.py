@@ -19,23 +19,33 @@ from client.range_reader import RangeReader
 from client.reader import FetchConfig
 from client.schemas.decoder import LenientDecoder
 from client.schemas.errors import SerializationError
-from client.schemas.wire import Source, names_schema
+from client.schemas.wire import SchemaId, Source, names_schema
 from protocol.acls import Operation
 from protocol.constants import EARLIEST, LATEST
 from protocol.records.record import Record
 
 READ_TIMEOUT_S: Final = 3.0
-PARTITIONS_READ: Final = 3
-OFFSETS_READ: Final = 20
 BYTES_READ_MAX: Final = 8 << 20
 CERTAIN_RECORDS: Final = 5
-"""How many records must have a schema, without exception, to show that a topic's records need one."""
+"""How many records must have a schema of another subject, without exception, to show that a topic's records need
+one."""
 CERTAIN_ODDS: Final = 1_000_000
 """The odds against keys being in librdkafka's partitions by chance, from which that partitioner counts as certain."""
 LIKELY_ODDS: Final = 1000
 
 type Sample = list[tuple[int, Record]]
 """Records, each with the number of its partition."""
+
+
+class SampleSize(NamedTuple):
+    partitions: int
+    offsets: int
+    """The number of offsets in each partition."""
+
+
+SMALL: Final = SampleSize(3, 20)
+LARGE: Final = SampleSize(30, 500)
+"""The size for settling a suspicion that a small sample has raised."""
 
 
 class OtherPartitioner(NamedTuple):
@@ -77,17 +87,32 @@ def needs_schema(sample: Sample, source: Source, decoder: LenientDecoder) -> boo
     """Whether it is certain that a topic's keys or values need a schema.
 
     Numbers can look like data with a schema id, so the registry must know each id, and the data must match its schema.
+    One such record is enough if its schema belongs to the topic's own subject. A mixed sample is never enough.
     """
+    if not all_name_schemas(sample, source.part):
+        return False
     records = records_with(sample, source.part)
-    decoded = (decoder.decode(getattr(each, source.part), source, each.headers) for each in records)
-    return (
-        len(records) >= CERTAIN_RECORDS
-        and all_name_schemas(sample, source.part)
-        and not any(isinstance(each, SerializationError) for each in decoded)
-    )
+    schema_ids = set()
+    for each in records:
+        decoded = decoder.decode(getattr(each, source.part), source, each.headers)
+        if decoded is None or isinstance(decoded, SerializationError):
+            return False
+        schema_ids.add(decoded.schema_id)
+    return len(records) >= CERTAIN_RECORDS or any(is_own_schema(decoder, each, source) for each in schema_ids)
 
 
-def read_sample(client: Client, topic: str, place: int = LATEST) -> Sample:
+def is_own_schema(decoder: LenientDecoder, schema_id: SchemaId, source: Source) -> bool:
+    """Whether the registry confirms that a schema is a version of the topic's own subject."""
+    from client.schemas.registry import context_prefix  # slow to import
+
+    try:
+        places = decoder.serde.registry.places(schema_id, source.subject)
+    except ClientError:
+        return False
+    return any(subject.removeprefix(context_prefix(subject)) == source.subject for subject, _ in places)
+
+
+def read_sample(client: Client, topic: str, place: int = LATEST, size: SampleSize = SMALL) -> Sample:
     """Reads a few records at the end of a topic's partitions, or at their start if `place` is EARLIEST.
 
     The sample is empty if the topic cannot be read. A user may be allowed to write, but not to read.
@@ -98,13 +123,14 @@ def read_sample(client: Client, topic: str, place: int = LATEST) -> Sample:
             return []
         partitions = [each for each, leader in leaders(client, [topic]).items() if leader is not None]
         starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
-        window = slice(OFFSETS_READ) if place == EARLIEST else slice(-OFFSETS_READ, None)
-        filled = [each for each in partitions if starts[each] < ends[each]][:PARTITIONS_READ]
+        window = slice(size.offsets) if place == EARLIEST else slice(-size.offsets, None)
+        filled = [each for each in partitions if starts[each] < ends[each]][: size.partitions]
         config = FetchConfig(max_wait_ms=20, partition_bytes=256 << 10, prefetches=False)
         with RangeReader(client, config, READ_TIMEOUT_S) as reader:
-            size = 0
+            read_bytes = 0
             for part in reader.read({each: range(starts[each], ends[each])[window] for each in filled}):
                 found += ((part.partition.partition, each) for each in part.records())
-                if (size := size + len(part.fetched.data)) > BYTES_READ_MAX:
+                read_bytes += len(part.fetched.data)
+                if read_bytes > BYTES_READ_MAX:
                     break
     return found

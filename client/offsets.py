@@ -89,13 +89,22 @@ def list_offsets(
 
 def offsets_at(client: Client, partitions: Collection[TopicPartition], place: int, *, isolation: int = 0) -> Offsets:
     """Returns each partition's offset at `place`: a time in milliseconds, or a special timestamp such as LATEST.
-    Raises ClientError if a partition has no leader.
+    Raises ClientError if a partition does not exist, or has no leader.
     """
     found = list_offsets(client, dict.fromkeys(partitions, place), isolation=isolation)
     for partition in partitions:
         if partition not in found:
-            raise ClientError(f"The partition {partition} has no leader to ask for its offsets")
+            raise ClientError(_describe_unavailable(client, partition))
     return {partition: found[partition].offset for partition in partitions}
+
+
+def _describe_unavailable(client: Client, partition: TopicPartition) -> str:
+    there = leaders(client, [partition.topic])
+    if not there:
+        return f"The topic {partition.topic} does not exist"
+    if partition not in there:
+        return f"The partition {partition} does not exist: {partition.topic} has partitions 0 to {len(there) - 1}"
+    return f"The partition {partition} has no leader to ask for its offsets"
 
 
 def offsets_since(

@@ -69,6 +69,7 @@ def _from_csv(file: str, text: str) -> Iterator[Entry]:
         if len(row) not in (3, 4) or None in numbers or not row[-3]:
             odd = [cell for cell in row[-2:] if not _WHOLE.fullmatch(cell)]
             why = _ROUNDED if any(map(_FORMATTED.fullmatch, odd)) else ""
+            why = ": a number is too large" if any(map(str.isdecimal, odd)) else why
             raise ClientError(f"{file}: {escape(delimiter.join(row))} is not TOPIC,PARTITION,OFFSET{why}")
         partition, offset = (int(number[1]) for number in numbers if number is not None)
         yield Entry(row[0] or None if len(row) == 4 else None, TopicPartition(row[-3], partition), offset)
@@ -76,7 +77,7 @@ def _from_csv(file: str, text: str) -> Iterator[Entry]:
 
 _DELIMITERS: Final = (",", ";", "\t")
 _HEADINGS: Final = (["topic", "partition", "offset"], ["topic", "partition", "new-offset"])
-_WHOLE: Final = re.compile(r"(\d+)(?:[.,]00?)?")
+_WHOLE: Final = re.compile(r"(\d{1,19})(?:[.,]00?)?")
 _FORMATTED: Final = re.compile(r"\d[\d\s.,'’]*(?:E\+?\d+)?", re.IGNORECASE)
 _ROUNDED: Final = ": let the spreadsheet show numbers as plain digits, and save the file again"
 

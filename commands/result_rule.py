@@ -7,6 +7,7 @@ right one, passes the problem to `ResultRule.reject`. CONTRIBUTING.md says which
 from __future__ import annotations
 
 import argparse
+import re
 from typing import Final, NamedTuple
 
 from client.errors import ClientError
@@ -15,6 +16,7 @@ from common.escaping import escape
 
 ALLOW_PARTIAL: Final = "--allow-partial"
 FORCE: Final = "--force"
+_ENDS_IN_VALUE: Final = re.compile(r" --?[A-Za-z][\w-]* \S+$")
 
 
 class WrongResultError(ClientError):
@@ -37,9 +39,14 @@ class ResultRule(NamedTuple):
         if self.is_accepted:
             warn(*problems)
         elif problems:
-            sentences = [escape(each) for each in (*problems, remedy) if each]
-            sentences.append(f"To accept this result, add {self.option}")
-            raise WrongResultError("\n".join(f"{each}." for each in sentences))
+            lines = [_end_sentence(escape(each)) for each in (*problems, remedy) if each]
+            lines.append(f"To accept this result, add {self.option}.")
+            raise WrongResultError("\n".join(lines))
+
+
+def _end_sentence(text: str) -> str:
+    """Adds a period, unless the user would copy it as part of an option's value."""
+    return text if _ENDS_IN_VALUE.search(text) else f"{text}."
 
 
 def add_allow_partial(parser: argparse.ArgumentParser, text: str) -> None:

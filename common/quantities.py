@@ -25,7 +25,13 @@ _UNITS: Final = (
 _SECONDS: Final = {word: seconds for seconds, words in _UNITS for word in words.split()}
 _DURATION_PART: Final = re.compile(rf"(\d+(?:\.\d+)?)\s*({'|'.join(_SECONDS)})(?![a-z])\s*", re.ASCII | re.IGNORECASE)
 _DURATION: Final = re.compile(f"(?:{_DURATION_PART.pattern})+", _DURATION_PART.flags)
+INT_MAX: Final = 2**31 - 1
 LONG_MAX: Final = 2**63 - 1
+
+
+def is_whole_number(text: str, most: int = LONG_MAX) -> bool:
+    """Whether a text of any length is a number from 0 to `most`, in ASCII digits."""
+    return text.isascii() and is_digits(text) and int(text) <= most
 
 
 def size_text(size: object) -> str:

@@ -1,18 +1,17 @@
 """`barnabas consume`: prints the records of topics.
 
-If a partition has a corrupt record, the command warns and stops reading that partition.
+If a partition cannot be read to its end, the command still reads the others, and applies the result rule at the end.
 """
 
 from __future__ import annotations
 
 import argparse
 import gc
-import math
 import signal
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, BinaryIO, Final, NamedTuple
+from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 
 from admin.formats import FORMATS, FormatError, check_name
 from admin.json_lines import json_lines, safe_json_lines
@@ -21,20 +20,25 @@ from client.advice import command
 from client.offsets import leaders
 from client.topics import topic_names
 from commands.arguments import client_of, output_format, usage_error
+from commands.connecting.library_settings import library_settings
 from commands.records.file_options import add_output, check_file_options
-from commands.records.options import CSV, JSON, add_client, client_settings, record_format
+from commands.records.open_transactions import ALL_TIMES, TransactionWait, add_transaction_wait
+from commands.records.options import CSV, JSON, add_client, merge_properties, record_format
 from commands.records.printer import Print, printer, table_printer
-from commands.records.selection import Selection
-from commands.records.standalone_consumer import TIMES
+from commands.records.selection import Selection, describe_partitions
+from commands.records.standalone_consumer import TIMES, StandaloneConsumer
+from commands.result_rule import ResultRule, add_allow_partial
 from commands.schemas.locator import add_registry
-from commands.terminal.rows import OutputMode
-from common.exits import FAILED, OK, SIGNALLED
+from commands.terminal.rows import OutputMode, warn
+from common.exits import OK, SIGNALLED
+from common.quantities import INT_MAX, is_whole_number
 
 if TYPE_CHECKING:
     from admin.columns import Records
     from client.client import Client
-    from commands.records.bounded_read_loop import Bounds
+    from commands.records.bounded_read_loop import BoundedReadLoop, Bounds
     from commands.records.read_loop import ReadLoop
+    from commands.records.record_source import RecordSource
     from protocol.ids import TopicPartition
 
 READ_COMMITTED: Final = "read_committed"
@@ -54,8 +58,11 @@ class _Output(NamedTuple):
     print_records: Print
     finish: Callable[[BinaryIO], None] | None
     """A function that writes any buffered output when reading ends. None if the format does not need one."""
-    check: Callable[[], None] | None
-    """A function that raises ClientError after a complete read, if the output is not what the user asked for."""
+    describe_problems: Callable[[bool], list[str]] | None
+    """A function that says, after the read, in which ways the output is not what the user asked for.
+
+    Its argument is whether the read has reached its end.
+    """
 
     def observed_by(self, observe: Callable[[Records], None]) -> _Output:
         def print_records(records: Records) -> bytes:
@@ -84,7 +91,9 @@ def add(parser: argparse.ArgumentParser) -> None:
         "-u", "--until", type=parse_offset_spec, metavar="PLACE", help="end before this PLACE; @+10m is in ten minutes"
     )
     parser.add_argument(
-        "--full-scan", action="store_true", help="search the whole log for the records of -o -N or of -u @TIME"
+        "--full-scan",
+        action="store_true",
+        help="search the whole log for -o -N without an end, and for -u @TIME under LogAppendTime",
     )
     parser.add_argument("-n", "--num", type=_count, metavar="N", help="exit after this many records")
     groups = parser.add_mutually_exclusive_group()
@@ -103,7 +112,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         dest="isolation",
         action="store_const",
         const=READ_COMMITTED,
-        help="skip aborted records, and stop at open transactions (default)",
+        help="skip aborted records, and wait for open transactions (default)",
     )
     isolation.add_argument(
         "--read-uncommitted",
@@ -112,6 +121,8 @@ def add(parser: argparse.ArgumentParser) -> None:
         const="read_uncommitted",
         help="also print the records of aborted and open transactions",
     )
+    add_transaction_wait(parser)
+    add_allow_partial(parser, "only warn if records are missing from the output, or are not decoded")
     parser.add_argument(
         "-f",
         "--format",
@@ -164,66 +175,102 @@ def _consume_partitions(options: argparse.Namespace) -> int:
     from commands.records.bounded_read_loop import BoundedReadLoop
     from commands.records.last_records import LastRecords
 
-    settings = _settings(options)
+    settings = library_settings("consumer", _properties(options))
     reads_committed = settings["isolation.level"] == READ_COMMITTED
     selection = Selection(options.topics, options.partitions, is_regex=options.regex)
     output, start, last = _output(options, selection), options.offset or START, None
     with client_of(options) as client:
         partitions = _partitions(client, selection)
-        bounds = _bounds(client, partitions, options, reads_committed=reads_committed)
+        bounds = _bounds(client, partitions, options)
+        wait = _transaction_wait(client, options.result_rule, options, bounds, settings)
+        # Waiting first means that a command that fails has printed nothing, so a copy can simply be repeated.
+        waits_first = reads_committed and bounds.are_written
         if start.kind is OffsetSpecKind.BEFORE_END and start != END:
-            last = LastRecords(start.value, reads_committed=reads_committed, is_full_scan=options.full_scan)
+            if waits_first:
+                bounds = _after_transactions(wait, bounds, dict.fromkeys(partitions, 0))
+            is_full_scan = options.full_scan or options.until is not None
+            last = LastRecords(start.value, reads_committed=reads_committed, is_full_scan=is_full_scan)
             starts = last.find_starts(client, partitions, bounds.offsets if options.until == END else {})
             output = output.observed_by(last.observe)
+            if options.until != END:
+                last.warn_of_guesses()
         else:
-            starts = resolve_offsets(client, partitions, start, reads_committed=reads_committed)
+            starts = resolve_offsets(client, partitions, start, reads_committed=reads_committed and not waits_first)
+            if waits_first and options.num is None:  # The N records may all lie before the transaction.
+                bounds = _after_transactions(wait, bounds, starts)
+        unread = {each: offset for each, offset in starts.items() if offset < bounds.offsets.get(each, offset + 1)}
         client.retry(client.reach_a_node)
         client.close()  # Its connections would be idle. It connects again if it is needed.
-        plain = client_of(options, TIMES)
         reading = BoundedReadLoop(
-            settings, selection, starts, bounds, output.print_records, options.num, plain, _since_ms(options)
+            StandaloneConsumer(client_of(options, TIMES), settings, unread, selection),
+            bounds,
+            wait,
+            output.print_records,
+            options.num,
+            since_ms=_since_ms(options),
+            has_one_topic=selection.has_one_topic,
         )
-        code = _read(reading, output) or (FAILED if reading.is_partial else OK)
-    if last is not None and code == OK and options.until == END and reading.count != options.num:
-        last.warn_if_fewer()
-    return code
+        _read(reading, output)
+    problems = _describe_gaps(reading)
+    if last is not None and options.until == END and not reading.is_cut_short:
+        problems += last.describe_shortfall()
+    return _exit_code(reading, output, options, problems)
 
 
 def _consume_in_group(options: argparse.Namespace) -> int:
+    from commands.connecting.librdkafka import translate_properties
     from commands.records.bounded_read_loop import BoundedReadLoop
+    from commands.records.group_consumer import GroupConsumer
 
     if options.partitions or options.offset not in (None, START, END):
         seek = command("group", "seek", names=[options.group])
         usage_error(options, f"a group continues at its offsets, in the partitions that it gets: see `{seek}`")
-    settings = _settings(options)
-    reads_committed = settings["isolation.level"] == READ_COMMITTED
+    settings = translate_properties("consumer", _properties(options))
     selection = Selection(options.topics, None, is_regex=options.regex)
     output = _output(options, selection)
     with client_of(options) as client:
-        bounds = _bounds(client, _partitions(client, selection), options, reads_committed=reads_committed)
+        bounds = _bounds(client, _partitions(client, selection), options)
         client.retry(client.reach_a_node)  # librdkafka would retry forever, without giving the reason.
         if _is_queue(client, options.group):
             usage_error(options, "that group is a share group: take its records with --queue in place of --group")
         client.warn_if_no_coordinator(options.group)
-    reading = BoundedReadLoop(settings, selection, None, bounds, output.print_records, options.num)
-    return _read(reading, output) or (FAILED if reading.is_partial else OK)
+        client.close()  # Its connections would be idle. It connects again if it is needed.
+        # The group's next run continues at the transaction, so no record is lost.
+        wait = _transaction_wait(client, ResultRule(is_accepted=True), options, bounds, settings)
+        source = GroupConsumer({**settings, "topic.blacklist": selection.passed_over}, selection.subscription)
+        reading = BoundedReadLoop(
+            source, bounds, wait, output.print_records, options.num, has_one_topic=selection.has_one_topic
+        )
+        _read(reading, output)
+    return _exit_code(reading, output, options, _describe_gaps(reading))
 
 
-def _bounds(
-    client: Client, partitions: list[TopicPartition], options: argparse.Namespace, *, reads_committed: bool
-) -> Bounds:
+def _bounds(client: Client, partitions: list[TopicPartition], options: argparse.Namespace) -> Bounds:
     from commands.records.bounded_read_loop import Bounds, offset_bounds, time_bounds
-    from commands.records.time_range import TimeRange, lookahead_of
+    from commands.records.time_range import TimeRange
 
     until = options.until
     if until is None:
         return Bounds()
     if until.kind is not OffsetSpecKind.TIME:
-        return offset_bounds(client, partitions, until, reads_committed=reads_committed)
-    lookahead = math.inf if options.full_scan else lookahead_of(len(partitions))
-    # A group would commit the records that it skips.
-    times = TimeRange(_since_ms(options), until.value, lookahead if options.group is None else 0)
-    return time_bounds(client, partitions, times, reads_committed=reads_committed)
+        return offset_bounds(client, partitions, until)
+    has_group = options.group is not None
+    times = TimeRange(_since_ms(options), until.value, has_group=has_group, is_full_scan=options.full_scan)
+    return time_bounds(client, partitions, times)
+
+
+def _transaction_wait(
+    client: Client, rule: ResultRule, options: argparse.Namespace, bounds: Bounds, settings: Mapping[str, object]
+) -> TransactionWait:
+    times = ALL_TIMES if bounds.times is None else bounds.times.timestamps
+    reads_committed = settings["isolation.level"] == READ_COMMITTED
+    return TransactionWait(client, rule, options.transaction_wait_s, times, reads_committed=reads_committed)
+
+
+def _after_transactions(wait: TransactionWait, bounds: Bounds, starts: Mapping[TopicPartition, int]) -> Bounds:
+    """Waits for the open transactions within the bounds, and returns the bounds that can be read."""
+    wanted = {each: range(starts[each], end) for each, end in bounds.offsets.items()}
+    return bounds._replace(offsets=wait.find_ends(wanted))
 
 
 def _since_ms(options: argparse.Namespace) -> int | None:
@@ -257,19 +304,25 @@ def _consume_queue(options: argparse.Namespace) -> int:
     if options.isolation == READ_COMMITTED:
         isolation = share_isolation_command(options.queue)
         usage_error(options, f"isolation is a setting of the share group: `{isolation}`")
-    settings = _settings(options)
+    settings = library_settings("consumer", _properties(options))
     selection = Selection(options.topics, None, is_regex=options.regex)
     output = _output(options, selection)
     with client_of(options) as client:
         partitions = _partitions(client, selection)
-        ensure_share_group(client, options.queue, partitions, options.offset or START)
+        skipped = ensure_share_group(client, options.queue, partitions, options.offset or START)
+    if options.until is None:
+        warn(*skipped)
+    else:
+        options.result_rule.reject(*skipped)
     outcome = Acknowledgement[(options.ack or "accept").upper()]
     queue = QueueOptions(options.queue, {each.topic for each in partitions}, outcome, options.until is not None)
     client = client_of(options, TIMES)
     with AbortedFilter(client, options.queue) as aborted:
         if settings["isolation.level"] == READ_COMMITTED:
             queue = queue._replace(is_aborted=aborted.is_aborted)
-        return _read(ShareReadLoop(client, queue, output.print_records, options.num), output)
+        reading = ShareReadLoop(client, queue, output.print_records, options.num)
+        _read(reading, output)
+    return _exit_code(reading, output, options, [])
 
 
 def _partitions(client: Client, selection: Selection) -> list[TopicPartition]:
@@ -280,23 +333,35 @@ def _partitions(client: Client, selection: Selection) -> list[TopicPartition]:
     return selection.partitions(there)
 
 
-def _read(reading: ReadLoop, output: _Output) -> int:
-    if output.heading is not None:
-        print(output.heading, flush=True)
-    reading.stop_at(signal.SIGINT, signal.SIGTERM)
-    gc.set_threshold(GC_THRESHOLD)
-    try:
+def _read[Source: RecordSource](reading: ReadLoop[Source], output: _Output) -> None:
+    with reading:
+        if output.heading is not None:
+            print(output.heading, flush=True)
+        reading.stop_at(signal.SIGINT, signal.SIGTERM)
+        gc.set_threshold(GC_THRESHOLD)
         reading.run(sys.stdout.buffer)
-    finally:
-        reading.close()
     if output.finish is not None:
         output.finish(sys.stdout.buffer)
-    if output.check is not None and reading.stopped_by is None:
-        output.check()
-    return OK if reading.stopped_by is None else SIGNALLED + reading.stopped_by
 
 
-def _settings(options: argparse.Namespace) -> dict[str, Any]:
+def _describe_gaps(reading: BoundedReadLoop) -> list[str]:
+    return [f"The output lacks records of {describe_partitions(reading.incomplete)}"] if reading.incomplete else []
+
+
+def _exit_code[Source: RecordSource](
+    reading: ReadLoop[Source], output: _Output, options: argparse.Namespace, problems: list[str]
+) -> int:
+    """Applies the result rule to the `problems` of the read, and to those of the output."""
+    if reading.stopped_by is not None:
+        return SIGNALLED + reading.stopped_by
+    if output.describe_problems is not None:
+        is_whole_read = options.until is not None and not reading.is_cut_short
+        problems = [*problems, *output.describe_problems(is_whole_read)]
+    options.result_rule.reject(*problems)
+    return OK
+
+
+def _properties(options: argparse.Namespace) -> dict[str, str]:
     defaults = {"client.id": "barnabas", "check.crcs": "true", "isolation.level": READ_COMMITTED}
     told = {
         "group.id": options.group,
@@ -306,7 +371,7 @@ def _settings(options: argparse.Namespace) -> dict[str, Any]:
         "allow.auto.create.topics": "false",
         "fetch.max.wait.ms": None if options.until is None else str(WAIT_AT_END_MS),
     }
-    return client_settings("consumer", options, defaults, told)
+    return merge_properties("consumer", options, defaults, told)
 
 
 def _output(options: argparse.Namespace, selection: Selection) -> _Output:
@@ -315,7 +380,7 @@ def _output(options: argparse.Namespace, selection: Selection) -> _Output:
             options, "--json-values prints one object per line, so it cannot be combined with another output format"
         )
     is_terminal = sys.stdout.isatty()
-    heading, finish, check, is_parsed = None, None, None, False
+    heading, finish, describe_problems, is_parsed = None, None, None, False
     has_formats = bool(options.key_format or options.value_format or options.header_format)
     if isinstance(options.format, tuple):
         print_records = printer(options.format, is_safe=is_terminal)
@@ -345,8 +410,8 @@ def _output(options: argparse.Namespace, selection: Selection) -> _Output:
         decoder = RecordDecoder(
             options, uses_schemas=uses_schemas, is_copy=options.format == JSON and not is_parsed, quotes_text=is_parsed
         )
-        print_records, check = decoder.before(print_records), decoder.check_registry
-    return _Output(heading, print_records, finish, check)
+        print_records, describe_problems = decoder.before(print_records), decoder.describe_problems
+    return _Output(heading, print_records, finish, describe_problems)
 
 
 def _format_name(text: str) -> str:
@@ -369,13 +434,13 @@ def _header_format(text: str) -> tuple[str | None, str]:
 def _numbers(text: str) -> frozenset[int]:
     """Parses a comma-separated list of partition numbers, such as `0,3`. An argparse type."""
     numbers = text.split(",")
-    if not all(number.isascii() and number.isdigit() for number in numbers):
+    if not all(is_whole_number(number, INT_MAX) for number in numbers):
         raise argparse.ArgumentTypeError(f"{text!r} is not a list of partitions: write it as 0,3")
     return frozenset(map(int, numbers))
 
 
 def _count(text: str) -> int:
     """Parses a positive number of records. An argparse type."""
-    if not text.isascii() or not text.isdigit() or int(text) == 0:
+    if not is_whole_number(text) or int(text) == 0:
         raise argparse.ArgumentTypeError(f"{text!r} is not a number of records")
     return int(text)

@@ -19,7 +19,7 @@ from admin.offsets import (
 )
 from client.client import Client
 from client.coordinators import list_completely
-from client.errors import ClientError, check
+from client.errors import ClientError, check, with_remedy
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, Position, delete_group, list_all_groups
 from client.name_matching import UnknownNameError, did_you_mean, is_pattern, match_names
 from client.offsets import Offsets
@@ -30,6 +30,7 @@ from commands.client.attempts import Attempts
 from commands.client.group_progress import PROGRESS_COLUMNS, progress_fields
 from commands.client.partitions import partitions_in
 from commands.offset_file import offsets_by_group, read_offsets
+from commands.result_rule import ResultRule, add_allow_partial
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import NOTHING, Column, OutputMode, Row, note, show, show_details, warn
 from commands.terminal.time_zone import saying_time_zone
@@ -102,6 +103,7 @@ def add(parser: argparse.ArgumentParser) -> None:
 
     export = add_action(actions, "export", _run_export, "print the offsets of groups, for `import`")
     export.add_argument("names", metavar="GROUP", nargs="*", help=f"{_NAMES} (default: all)")
+    add_allow_partial(export, "only warn if the offsets of some groups cannot be read")
 
     importing = add_action(actions, "import", _run_import, "set offsets of groups from a file", asks=True)
     importing.add_argument("file", metavar="FILE", help="a file with the output of `export`")
@@ -428,18 +430,26 @@ def _run_replay(options: argparse.Namespace) -> int:
 
 
 def _run_export(options: argparse.Namespace) -> int:
-    from client.any_group import positions_of
+    from admin.offset_export import export_offsets
 
+    rule: ResultRule = options.result_rule
     with client_of(options) as client:
-        groups = _find_groups(client, options.names)
-        found = client.map(lambda group: positions_of(client, group.id, group.type), groups.values())
-        rows = (
-            {"group": name, **partition._asdict(), "offset": position.offset}
-            | ({"type": SHARE} if group.type == SHARE else {})  # `import` must create a group of that type.
-            for (name, group), positions in zip(groups.items(), found, strict=True)
-            for partition, position in sorted(positions.items())
-        )
-        show(rows, _EXPORT_COLUMNS, output_format(options))
+        groups = _find_groups(client, options.names, PartialReader(client) if rule.is_accepted else None)
+        exports = client.map_outcomes(lambda name: export_offsets(client, name, groups[name].type), groups)
+    rows: list[Row] = []
+    for name, export in exports.items():
+        if isinstance(export, ClientError):
+            rule.reject(f"The offsets of group {name} cannot be read: {with_remedy(export)}")
+            continue
+        type_field = {"type": SHARE} if groups[name].type == SHARE else {}  # `import` must create a group of that type.
+        for partition, offset in sorted(export.offsets.items()):
+            rows.append({"group": name, **partition._asdict(), "offset": offset, **type_field})
+        if export.may_repeat:
+            warn(
+                f"the queue {name} is not known to have finished {some_of(sorted(export.may_repeat))}, so the export "
+                "has the start offset there. After an import, finished jobs behind that offset run again"
+            )
+    show(rows, _EXPORT_COLUMNS, output_format(options))
     return OK
 
 

@@ -9,6 +9,7 @@ from client.errors import ClientError
 from client.name_matching import unknown_name_error
 from client.offsets import leaders
 from client.topics import topic_names
+from common.quantities import is_whole_number
 from protocol.ids import TopicPartition
 
 
@@ -29,7 +30,7 @@ def partitions_in(client: Client, topics: Sequence[str]) -> list[TopicPartition]
 
 
 def _parse_partition_list(topic: str, numbers: Sequence[str], there: Collection[TopicPartition]) -> set[TopicPartition]:
-    found = {TopicPartition(topic, int(number)) for number in numbers if number.isascii() and number.isdigit()}
+    found = {TopicPartition(topic, int(number)) for number in numbers if is_whole_number(number)}
     if len(found) != len(numbers) or not found <= set(there):
         raise ClientError(f"{topic}:{','.join(numbers)}: {topic} has partitions 0 to {len(there) - 1}")
     return found

@@ -7,16 +7,17 @@ import os
 import stat
 import sys
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import nullcontext
+from contextlib import contextmanager, nullcontext
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from admin.records import ProducerRecord
 from client.advice import command
 from client.client import Client
-from client.errors import ClientError, RefusedError
+from client.errors import ClientError, RefusedError, with_remedy
 from client.topics import CREATION_S, partitions_to_write
 from commands.arguments import client_of, output_format, usage_error
+from commands.connecting.librdkafka import translate_properties
 from commands.records.delivery_report import COLUMNS, DeliveryReport
 from commands.records.expiry_check import ExpiryCheck
 from commands.records.file_options import add_input, check_file_options
@@ -26,8 +27,8 @@ from commands.records.options import (
     JSON,
     JSON_VALUES,
     add_client,
-    client_settings,
     has_chosen_partitioner,
+    merge_properties,
     record_format,
 )
 from commands.records.record_checks import RecordChecks
@@ -38,12 +39,13 @@ from commands.records.template import Part, TemplateError, unescape
 from commands.records.text_input import as_utf8, lines_of
 from commands.records.topic_settings import TopicSettings
 from commands.records.writer import Writer
+from commands.result_rule import add_force
 from commands.schemas.options import add_encoding, wants_encoding
 from commands.terminal.progress import progress
-from commands.terminal.rows import show
+from commands.terminal.rows import show, warn
 from common.escaping import escape
 from common.exits import OK, SIGNALLED
-from common.quantities import pluralize
+from common.quantities import INT_MAX, LONG_MAX, is_whole_number, pluralize
 from protocol.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -89,11 +91,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--new-timestamps", action="store_true", help="use the current time, not that in the input")
     parser.add_argument("-z", "--compression", choices=CODECS, help="how records are compressed")
     parser.add_argument("--acks", choices=ACKS, help="how many replicas must acknowledge a record (all)")
-    parser.add_argument(
-        "--force",
-        action="store_true",
-        help="write even records that have expired, or lack the schema or partitioner of the stored ones",
-    )
+    add_force(parser, "only warn of records that have expired, or lack the schema or partitioner of the stored ones")
     add_input(parser)
     add_encoding(parser)
     add_client(parser, "producer")
@@ -112,35 +110,63 @@ def produce(options: argparse.Namespace) -> int:
         "max.request.size": str(REQUEST_BYTES_MAX),
     }
     told = {"acks": options.acks, "compression.type": options.compression}
-    settings = client_settings("producer", options, defaults, told)
+    settings = translate_properties("producer", merge_properties("producer", options, defaults, told))
     source = None if options.values else _source(options.file)
-    report = DeliveryReport()
     with client_of(options) as client:
         client.retry(client.reach_a_node)  # librdkafka would retry forever, without giving the reason.
         records = _records(options, source)
-        writer = Writer(settings, report.count)
-        try:
-            _write(Destinations(client, writer, options, settings), writer, records, source, report)
-        finally:
-            writer.flush(is_stopping=source is not None and source.signal is not None)
-            rows = list(report.rows())
-            if rows:
-                show(rows, COLUMNS, output_format(options))
-    if report.failed:
-        many = "1 record was" if report.failed == 1 else f"{report.failed} records were"
-        text = f"{many} not written: {escape(report.cause)}"
-        if writer.stopped_by is None:
-            raise ClientError(text)
-        print(f"barnabas: {text}", file=sys.stderr)
+        topic_settings = TopicSettings(client)
+        expiry = ExpiryCheck(topic_settings, options.result_rule)
+        report = DeliveryReport(expiry.oldest_kept_ms, has_acks=settings.get("acks") != "0")
+        with Writer(settings, report.count) as writer:
+            destinations = Destinations(client, writer, options, settings, topic_settings, expiry)
+            with _telling_progress(report, writer):
+                try:
+                    _write(destinations, writer, records, source, report)
+                finally:
+                    _finish(writer, source, report, options)
+                if report.failed and writer.stopped_by is None:
+                    raise ClientError(report.describe_failure())
     stopped_by = writer.stopped_by or (None if source is None else source.signal)
-    return OK if stopped_by is None else SIGNALLED + stopped_by
+    if stopped_by is None:
+        expiry.reject_expired(report.find_expired())
+        return OK
+    if report.failed:
+        print(f"barnabas: {report.describe_failure()}", file=sys.stderr)
+    if (summary := report.describe_progress(writer.pending)) and (report.failed or _size(source) is not None):
+        print(summary, file=sys.stderr)
+    return SIGNALLED + stopped_by
+
+
+@contextmanager
+def _telling_progress(report: DeliveryReport, writer: Writer) -> Iterator[None]:
+    """Adds to an error how many records were written before it, because a second attempt would repeat them."""
+    try:
+        yield
+    except ClientError as error:
+        if (summary := report.describe_progress(writer.pending)) is None:
+            raise
+        raise ClientError(f"{with_remedy(error)}\n{summary}") from error
+
+
+def _finish(writer: Writer, source: StoppableInput | None, report: DeliveryReport, options: argparse.Namespace) -> None:
+    """Waits for the queued records, and prints where the records went."""
+    writer.flush(is_stopping=source is not None and source.signal is not None)
+    if rows := list(report.rows()):
+        show(rows, COLUMNS, output_format(options))
 
 
 class Destinations:
     """Writes each record to its topic, after determining that topic and checking that it will accept the record."""
 
     def __init__(
-        self, client: Client, writer: Writer, options: argparse.Namespace, settings: Mapping[str, Any]
+        self,
+        client: Client,
+        writer: Writer,
+        options: argparse.Namespace,
+        settings: Mapping[str, Any],
+        topic_settings: TopicSettings,
+        expiry: ExpiryCheck,
     ) -> None:
         """Prepares the checks for each record. `settings` is the producer's librdkafka configuration."""
         self._client = client
@@ -149,8 +175,7 @@ class Destinations:
         is_default = settings["partitioner"] == "murmur2_random" and not has_chosen_partitioner(options)
         self._checks = RecordChecks(client, options, has_default_partitioner=is_default)
         self._is_batch_size_chosen = "batch.size" in settings
-        topic_settings = TopicSettings(client)
-        self._expiry = None if options.force else ExpiryCheck(topic_settings)
+        self._expiry = expiry
         self._limits = SizeLimits(topic_settings, is_compressed=settings.get("compression.type", "none") != "none")
         self._partitions: dict[str, int] = {}
 
@@ -162,7 +187,9 @@ class Destinations:
                 f"it is for partition {record.partition}, and {escape(topic)} has only {count} "
                 f"(numbered from 0): create the topic with more, or leave it to the key by `-p {ANY}`"
             )
-        if record.timestamp is not None and self._expiry is not None:
+        if record.timestamp is not None:
+            if abs(record.timestamp) > LONG_MAX:
+                raise ClientError("its timestamp does not fit in 64 bits: write it in milliseconds since 1970")
             self._expiry.check(topic, record.timestamp)
         size = record.count_bytes()
         may_be_too_large = self._limits.check(topic, size, len(record.headers))
@@ -294,7 +321,7 @@ def _is_json_document(first_line: bytes, options: argparse.Namespace, encoder: R
         return is_indented or (is_array and encoder.value.value_type().kind == "record")
     is_json_file = (options.file or "").lower().endswith(".json")
     if is_json_file and is_array and not is_indented:
-        print("Each line is one record. `-f jsonl` writes one for each element of an array.", file=sys.stderr)
+        warn("Each line is one record. `-f jsonl` writes one for each element of an array")
     return is_json_file and is_indented
 
 
@@ -361,6 +388,6 @@ def _header(text: str) -> tuple[str, bytes]:
 def _partition(text: str) -> int | str:
     if text == ANY:
         return ANY
-    if not text.isascii() or not text.isdigit():
+    if not is_whole_number(text, INT_MAX):
         raise argparse.ArgumentTypeError(f"{text!r} is not a partition: write a number, or {ANY}")
     return int(text)

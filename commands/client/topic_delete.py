@@ -19,7 +19,7 @@ from commands.client.deletions import review_deletions
 from commands.terminal.questions import describe_names
 from commands.terminal.rows import Column, note, show, warn
 from commands.terminal.time_zone import say_time_zone
-from common.quantities import parse_timestamp
+from common.quantities import LONG_MAX, is_whole_number, parse_timestamp
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -66,6 +66,8 @@ def parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
     if text == END:
         return None
     if text.isascii() and text.isdecimal():
+        if not is_whole_number(text):
+            usage_error(options, f"--before: an offset is at most {LONG_MAX}")
         return int(text)
     say_time_zone("--before", text)
     try:

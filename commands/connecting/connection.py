@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
@@ -15,7 +14,7 @@ from client.client import Client
 from client.errors import ClientError
 from client.settings import Settings, settings_of
 from commands.connecting.other_formats import check_java_format
-from common.escaping import escape
+from commands.terminal.rows import warn
 
 if TYPE_CHECKING:
     from admin.node_file import NodeFile
@@ -40,7 +39,7 @@ def open_client(
     settings = settings_of(properties, settings or Settings())
     if names_sudo_user:
         settings = with_sudo_user(settings)
-    return Client(parse_addresses(servers), settings, of_controllers=of_controllers, warn=_warn)
+    return Client(parse_addresses(servers), settings, of_controllers=of_controllers, warn=warn)
 
 
 def with_sudo_user(settings: Settings) -> Settings:
@@ -111,8 +110,4 @@ def read_properties(file: str) -> dict[str, str]:
 
 @lru_cache(16)  # A command may read a file several times.
 def _warn_of_secret(file: str, line: int, key: str) -> None:
-    _warn(f"line {line} of {file}: in a properties file, quotes or a comment after the value are part of {key}")
-
-
-def _warn(text: str) -> None:
-    print(f"WARN {escape(text)}", file=sys.stderr, flush=True)
+    warn(f"line {line} of {file}: in a properties file, quotes or a comment after the value are part of {key}")

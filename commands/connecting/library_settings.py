@@ -227,7 +227,7 @@ def _is_true(properties: Mapping[str, str], key: str) -> bool:
 
 
 def _number(key: str, text: str, row: _Number) -> int:
-    value = int(text) if re.fullmatch(r"\s*[+-]?[0-9]+\s*", text) else None
+    value = int(text) if re.fullmatch(r"\s*[+-]?[0-9]{1,100}\s*", text) else None
     if value is None or not row.least <= value <= row.most:
         least = f"a number from {row.least} to {row.most}" if row.least >= -1 else "a whole number"
         raise ClientError(f"Invalid value {escape(text)} for configuration {key}: it must be {least}")

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import logging
 import re
-import sys
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -22,13 +21,14 @@ from client.client import Client
 from client.errors import ClientError, RefusedError, WrongAddressError, with_remedy
 from client.settings import Settings, security_of, settings_of
 from commands.connecting.library_settings import library_settings
+from commands.terminal.rows import warn
 from common.escaping import escape
 from common.packages import install_command
 from credentials.outgoing import PLAINTEXT, read_file
 
 TOLD_MAX: Final = 100
 _printed_warnings: Final[set[str]] = set()
-"""The messages that `warn` has already printed, so that librdkafka's retries do not repeat them."""
+"""The messages that `warn_of_error` has already printed, so that librdkafka's retries do not repeat them."""
 
 _NOT_LET_IN: Final = re.compile(
     r"SASL authentication error: (?!Local: )|mechanism handshake failed: Broker: |certificate verify failed| alert "
@@ -64,7 +64,7 @@ def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, 
 
     The returned settings also send librdkafka's error messages to standard error.
     """
-    settings: dict[str, Any] = {"logger": _silent(), "error_cb": warn, **library_settings(kind, properties)}
+    settings: dict[str, Any] = {"logger": _silent(), "error_cb": warn_of_error, **library_settings(kind, properties)}
     if security_of(properties).protocol != PLAINTEXT:
         settings |= _security_settings(properties)
     return settings
@@ -122,15 +122,15 @@ def _login(properties: Mapping[str, str]) -> dict[str, Any]:
     return {**settings, "sasl.username": options["username"], "sasl.password": options["password"]}
 
 
-def warn(error: object) -> None:
-    """Prints a problem as a warning. librdkafka uses this function as its error callback, and then keeps retrying."""
+def warn_of_error(error: object) -> None:
+    """Warns of an error, unless it is a repeat. This is the error callback of the clients that keep retrying."""
     text = text_of(error)
     if text.endswith("brokers are down"):
         # librdkafka does not report, for example, that a port expects TLS.
         text += f"; `{command('doctor')}` finds the cause"
     if text not in _printed_warnings and len(_printed_warnings) < TOLD_MAX:
         _printed_warnings.add(text)
-        print(f"WARN {escape(text)}", file=sys.stderr, flush=True)
+        warn(text)
 
 
 def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = None) -> None:
@@ -141,12 +141,12 @@ def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = Non
     """
     try:
         settings = settings_of(properties, Settings(keeps_trying=True))
-        with Client(parse_addresses(properties["bootstrap.servers"]), settings, warn=warn) as client:
+        with Client(parse_addresses(properties["bootstrap.servers"]), settings, warn=warn_of_error) as client:
             client.reach_a_node()
             if group is not None:
                 client.warn_if_no_coordinator(group)
     except WrongAddressError as error:
-        warn(with_remedy(error))
+        warn_of_error(with_remedy(error))
     except ClientError:
         pass  # librdkafka notices this too, and keeps retrying.
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from commands.connecting.connection import client_properties, key_values
 from commands.connecting.library_settings import is_of_java
-from commands.connecting.librdkafka import warn
 from commands.kafka.options import ParsedOptions
+from commands.terminal.rows import warn
 
 
 def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:

@@ -24,6 +24,7 @@ from commands.kafka.options import (
 )
 from commands.kafka.tables import Column, lines
 from common.escaping import escape
+from common.quantities import is_whole_number
 from protocol.ids import TopicPartition
 
 TIMEOUT_S: Final = 30.0
@@ -212,7 +213,7 @@ def partitions_of(text: str) -> list[TopicPartition]:
     topic, _, numbers = text.partition(":")
     partitions: list[TopicPartition] = []
     for number in numbers.split(","):
-        if not number.isascii() or not number.isdigit():
+        if not is_whole_number(number):
             raise UsageError(f"Invalid partition '{escape(number)}' specified in topic arg '{escape(text)}'")
         partitions.append(TopicPartition(topic, int(number)))
     return partitions

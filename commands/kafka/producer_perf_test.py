@@ -68,9 +68,16 @@ def run(arguments: Sequence[str]) -> int:
     if options.has("bootstrap-server") or "bootstrap.servers" not in properties:
         properties["bootstrap.servers"] = options.needed("bootstrap-server")
     report = _Report((options.number("reporting-interval") or 5000) / 1000)
-    writer = Writer(translate_properties("producer", properties), report.on_delivery)
+    with Writer(translate_properties("producer", properties), report.on_delivery) as writer:
+        _write(writer, topic, islice(payloads, records), rate, report)
+    if report.failure:
+        raise ClientError(f"Only {report.total.records} of {records} records were written: {report.failure}")
+    return 0
+
+
+def _write(writer: Writer, topic: str, payloads: Iterator[bytes], rate: float, report: _Report) -> None:
     try:
-        for number, payload in enumerate(islice(payloads, records)):
+        for number, payload in enumerate(payloads):
             while rate > 0 and (early_s := number / rate - report.total.elapsed_s) > 0:
                 writer.poll(early_s)
             writer.write(topic, ProducerRecord(payload))
@@ -83,9 +90,6 @@ def run(arguments: Sequence[str]) -> int:
         writer.flush()
         if report.total.records:
             print(report.total.summary())
-    if report.failure:
-        raise ClientError(f"Only {report.total.records} of {records} records were written: {report.failure}")
-    return 0
 
 
 def _rate(options: ParsedOptions) -> float:

@@ -9,7 +9,6 @@ each cell that might change is parsed as `produce` would parse it, and the resul
 from __future__ import annotations
 
 import codecs
-import sys
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
@@ -19,7 +18,7 @@ import msgspec
 from admin.columns import Data
 from client.schemas.decoder import DecodedJson
 from commands.records.csv_cells import NUMBERS, OMITTED, TEXTS, CellError, CellParser
-from common.escaping import escape
+from commands.terminal.rows import warn
 from protocol.records.record import Header
 from schemas import InvalidValueError, json_values
 from schemas.field_types import CONTAINERS, TIMES, FieldType, Kind
@@ -185,7 +184,7 @@ class ChangeDetector:
         if kind not in self._warned and len(self._warned) <= WARNINGS_MAX:
             self._warned.add(kind)
             text = text if len(self._warned) <= WARNINGS_MAX else "Further changes are not shown"
-            print(f"WARN {escape(text)}.", file=sys.stderr, flush=True)
+            warn(text)
 
 
 def _find_field(record: FieldType | None, name: str) -> FieldType | None:

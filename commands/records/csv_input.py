@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import argparse
 import re
-import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -30,7 +29,7 @@ from commands.records.csv_cells import (
 )
 from commands.records.csv_output import KEY, VALUE
 from commands.records.csv_table import LOOK_AHEAD_ROWS, CsvTable, Row
-from common.escaping import escape
+from commands.terminal.rows import warn
 from schemas import InvalidValueError, json_values
 from schemas.field_types import FieldType, Kind
 
@@ -66,7 +65,7 @@ class CsvReader:
             keeps_crlf=bool(options.keep_crlf),
             unescapes_formulas=options.escape_formulas is not False,
             ignores_unnamed="" in (options.ignore_column or ()),
-            warn=_warn,
+            warn=warn,
         )
         self._key_type, self._value_type = key, value
         self._has_tombstones = options.tombstones
@@ -124,7 +123,7 @@ class CsvReader:
             if self._has_tombstones:
                 return None
             self._may_warn_of_tombstones = False
-            _warn(f"Line {self._row.line} has only empty cells for its value. With -Z, such a row is a tombstone")
+            warn(f"Line {self._row.line} has only empty cells for its value. With -Z, such a row is a tombstone")
         is_whole = self._whole is not None and bool(cells[self._whole.place] or len(self._columns) == 1)
         if self._value_type is None and not is_whole:
             nulls = self._null_places
@@ -186,7 +185,7 @@ class CsvReader:
     def _note_null_marker(self) -> None:
         for column in self._text_columns:
             if (cell := self._row.cells[column.place]) in _TEXT_MARKERS and cell not in column.type.symbols:
-                _warn(
+                warn(
                     f"Column {column.name!r} has {cell}, which is written as that text. `--null '{cell}'` makes it null"
                 )
                 self._text_columns = []
@@ -196,11 +195,7 @@ class CsvReader:
         for column in [each for each in self._unnoted if is_regional(self._row.cells[each.place])]:
             self._unnoted.remove(column)
             text = f"Column {column.name!r} has {self._row.cells[column.place]!r}, which is written as that text"
-            _warn(f"{text}. Only a schema converts numbers and dates")
-
-
-def _warn(text: str) -> None:
-    print(f"WARN {escape(text)}.", file=sys.stderr)
+            warn(f"{text}. Only a schema converts numbers and dates")
 
 
 def _value_columns(names: list[str], key_name: str | None, value: FieldType | None) -> Iterator[_Column]:

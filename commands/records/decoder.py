@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
-import sys
-from functools import cached_property
+from collections import Counter
+from functools import cached_property, lru_cache, partial
 from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
@@ -12,15 +12,17 @@ import msgspec
 
 from admin import formats
 from admin.columns import Data, Records
+from admin.stored_records import is_own_schema
 from client.errors import ClientError
-from client.schemas.decoder import DecodedJson, LenientDecoder
+from client.schemas.decoder import SCHEMAS_MAX, DecodedJson, LenientDecoder
 from client.schemas.errors import SchemaLookupError, SerializationError, UnknownSchemaError
-from client.schemas.wire import Source
+from client.schemas.wire import Source, schema_header, schema_id_in
 from commands.arguments import client_of
 from commands.records.options import CSV
 from commands.records.printer import Print
 from commands.schemas.locator import NAME_IT, has_registry, named_url, registry_of, with_remedy
-from common.escaping import escape
+from commands.terminal.rows import warn
+from common.quantities import pluralize
 from protocol.records.record import Header
 
 if TYPE_CHECKING:
@@ -38,7 +40,8 @@ With it, errors that differ only in their numbers get a single warning.
 class RecordDecoder:
     """Decodes consumed keys, values and headers for printing. Undecodable data stays as it is, with a warning.
 
-    But `--decode` fails if a record names a schema, and a registry that is known to exist is unavailable.
+    The result rule applies where it is certain that the data should have been decoded. Numbers can look like data with
+    a schema id, so a schema id alone is only a suspicion.
     """
 
     def __init__(self, options: argparse.Namespace, *, uses_schemas: bool, is_copy: bool, quotes_text: bool) -> None:
@@ -59,22 +62,36 @@ class RecordDecoder:
         self._registry_problem = ""
         self._are_all_unknown: dict[str, bool] = {}
         """For each topic that had values, whether each of them named a schema that the registry lacks."""
+        self._parts_with_format = {
+            *(part for part in ("key", "value") if getattr(options, f"{part}_format")),
+            *(f"header {name}" for name, _ in options.header_format if name is not None),
+        }
+        """The parts whose format the user has named. A format for all headers applies only to those that it fits."""
+        self._undecoded: Counter[Source] = Counter()
+        """How many keys, values and headers are certain not to be in the form that the user asked for."""
+        self._is_own_schema = lru_cache(SCHEMAS_MAX)(partial(is_own_schema, self._decoder))
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
     def before(self, print_records: Print) -> Print:
         return lambda records: print_records(_DecodedRecords(records, self))
 
-    def check_registry(self) -> None:
-        """Raises ClientError if the user seems to have named the wrong registry for `--decode`. Call it after reading.
+    def describe_problems(self, is_whole_read: bool) -> list[str]:
+        """Returns the known problems of the output, for the result rule. Call it after reading.
 
         A single unknown id proves nothing, because its schema may have been deleted.
         """
         topics = [topic for topic, is_unknown in self._are_all_unknown.items() if is_unknown]
         if topics and self._options.decode and named_url(self._options):
-            raise ClientError(
+            return [
                 f"The registry knows none of the schemas that the values of {topics[0]} name. If it is the wrong one, "
                 f"{NAME_IT}. If the values have no schema, use --value-format, or leave out --decode"
-            )
+            ]
+        if not is_whole_read:
+            return []
+        return [
+            f"The output has {pluralize(count, source.part)} of {source.topic} that could not be decoded"
+            for source, count in self._undecoded.items()
+        ]
 
     def column(self, records: Records, part: str) -> list[Data]:
         column, source = records.keys() if part == "key" else records.values(), Source(records.partition.topic, part)
@@ -117,29 +134,51 @@ class RecordDecoder:
             value = formats.decode(name, data, key=key)
         except formats.FormatError as error:
             self._warn_about(records, at, part, f"is not {name}: {error}")
+            if part in self._parts_with_format:
+                self._undecoded[Source(records.partition.topic, part.partition(" ")[0])] += 1
             return data
         is_bare = isinstance(value, str) and not (self._quotes_text and part in ("key", "value"))
         return value.encode() if is_bare else msgspec.json.encode(value)
 
     def _json_of(self, decoded: Decoded | SerializationError, source: Source, records: Records, at: int) -> Data:
         if isinstance(decoded, SchemaLookupError) and self._needs_registry:
-            raise ClientError(
+            self._options.result_rule.reject(
                 f"The {source.part} at offset {records.offsets()[at]} of {records.partition} cannot be decoded. "
-                f"{self._registry_problem or decoded}"
+                f"{self._registry_problem or decoded}".removesuffix(".")
             )
         if isinstance(decoded, SerializationError):
             # Without `--decode`, a number that looks like an unknown id is no news.
             if self._options.decode or not isinstance(decoded, UnknownSchemaError):
                 self._warn_about(records, at, source.part, f"names a schema, but {decoded}")
+                if self._must_decode and self._is_damaged(decoded, source, records, at):
+                    self._undecoded[source] += 1
             return None
         if self._options.format != CSV:
             return decoded.json_with_message if self._is_copy else decoded.json
         return DecodedJson.of(decoded, source, self._decoder)
 
+    def _is_damaged(self, error: SerializationError, source: Source, records: Records, at: int) -> bool:
+        """Whether data that cannot be decoded is certain to have a schema: a header or the topic's subject says so."""
+        if isinstance(error, SchemaLookupError):
+            return False
+        one = records.part(at, at + 1)
+        if schema_header(source.part, one.headers()[0]):
+            return True
+        [data] = one.keys() if source.part == "key" else one.values()
+        schema_id = schema_id_in(data)
+        if schema_id is None or isinstance(error, UnknownSchemaError):
+            return False
+        return self._is_own_schema(schema_id, source)
+
+    @property
+    def _must_decode(self) -> bool:
+        """Whether decoded data is the command's result. A table is for people, who see what is not decoded."""
+        return bool(self._options.decode or (self._options.format == CSV and self._options.until is not None))
+
     @cached_property
     def _needs_registry(self) -> bool:
         """Whether a failed lookup is an error. Without a registry, binary data only happens to look like schema ids."""
-        if not self._options.decode:
+        if not self._must_decode or self._options.result_rule.is_accepted:
             return False
         with client_of(self._options) as client:
             return has_registry(self._options, client)
@@ -168,7 +207,7 @@ class RecordDecoder:
         if kind not in self._warned and len(self._warned) <= WARNINGS_MAX:
             self._warned.add(kind)
             text = cause if len(self._warned) <= WARNINGS_MAX else "Further causes are not shown."
-            print(f"WARN Some records are not decoded. {escape(text)}", file=sys.stderr, flush=True)
+            warn(f"Some records are not decoded. {text}")
 
 
 class _DecodedRecords(Records):

@@ -1,40 +1,61 @@
 """Keeps `produce` from filling a topic with records whose timestamps are older than its retention.
 
 A topic keeps an expired record until its whole segment has expired. So an ordinary copy between two topics with the
-same settings contains such records, and loses nothing by them: its first record may be up to `segment.ms` past the
-retention, and any later one may have arrived late. Those get a warning. A first record that is older still comes from
-somewhere that keeps more than this topic. It is refused, before anything is written to the topic.
+same settings contains such records: its first record may be up to `segment.ms` past the retention, and any later one
+may have arrived late. Those get a warning. The result rule applies in two cases:
+
+- The first record is older still, so it comes from somewhere that keeps more than this topic. This is known before
+  anything is written to the topic.
+- All records of a partition have expired, so no newer record keeps their segment. This is known only at the end.
 """
 
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 from typing import Final
 
-from commands.records.record_checks import refuse_or_warn
+from commands.records.selection import describe_partitions
 from commands.records.topic_settings import EXPIRY_KEYS, TopicSettings
+from commands.result_rule import ResultRule
+from commands.terminal.rows import warn
+from protocol.ids import TopicPartition
 
 CHECK_MARGIN_MS: Final = 3_600_000
 """Allows for the time until the source's next retention check, and for the time that the copy takes."""
 
 
 class ExpiryCheck:
-    def __init__(self, settings: TopicSettings) -> None:
+    def __init__(self, settings: TopicSettings, rule: ResultRule) -> None:
         self._settings = settings
-        self._oldest_kept_ms: dict[str, float] = {}
-        """By topic, the oldest timestamp within its retention. It is 0 if the topic needs no further warning."""
+        self._rule = rule
+        self._reported: set[str] = set()
+        self.oldest_kept_ms: dict[str, float] = {}
+        """By topic, the oldest timestamp that was within its retention when the copy began."""
 
     def check(self, topic: str, timestamp_ms: int) -> None:
         """Warns once for each topic, or raises ClientError."""
         refused_ms = 0.0
-        if topic not in self._oldest_kept_ms:
-            self._oldest_kept_ms[topic], refused_ms = self._read_limits(topic)
-        if 0 < timestamp_ms < self._oldest_kept_ms[topic]:
-            self._oldest_kept_ms[topic] = 0
-            refuse_or_warn(
+        if topic not in self.oldest_kept_ms:
+            self.oldest_kept_ms[topic], refused_ms = self._read_limits(topic)
+        if 0 < timestamp_ms < self.oldest_kept_ms[topic] and topic not in self._reported:
+            self._reported.add(topic)
+            text = (
                 f"some records are older than the retention.ms of {topic}, and can be deleted within minutes. Raise "
-                "it, or write them with --new-timestamps",
-                is_certain=timestamp_ms < refused_ms,
+                "it, or write them with --new-timestamps"
+            )
+            if timestamp_ms < refused_ms:
+                self._rule.reject(text)
+            else:
+                warn(text)
+
+    def reject_expired(self, partitions: Collection[TopicPartition]) -> None:
+        """Applies the result rule to the partitions in which all written records have expired."""
+        if partitions:
+            self._rule.reject(
+                f"All records that were written to {describe_partitions(partitions)} have already expired, and the "
+                "next retention check can delete them",
+                remedy="Raise the topic's retention.ms at once, or copy them again with --new-timestamps",
             )
 
     def _read_limits(self, topic: str) -> tuple[float, float]:

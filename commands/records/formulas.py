@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import argparse
-import sys
 
 from admin.formulas import escape_formula
-from common.escaping import escape
+from commands.terminal.rows import warn
 
 
 def add_escape_option(
@@ -30,5 +29,5 @@ class FormulaGuard:
                 f"Cells such as {cell[:40]!r} get a leading ', so that no spreadsheet runs them as formulas. "
                 "`produce -f csv` removes it, and --no-escape-formulas turns this off"
             )
-            print(f"WARN {escape(text)}.", file=sys.stderr, flush=True)
+            warn(text)
         return escaped

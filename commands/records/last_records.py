@@ -3,8 +3,8 @@
 Subtracting N from the end offset is not enough, because transaction markers, aborted records and compaction leave
 offsets without a record. So the search reads the log backwards, and counts the records.
 
-The number of fetches is limited. At that limit, the search assumes that every offset that it has not fetched holds a
-record. The output may then have fewer than N records, but never more.
+A read without an end limits the number of fetches. At that limit, or after an error, the search assumes that every
+offset that it has not fetched holds a record. The output may then have fewer than N records, but never more.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from client.errors import ClientError
 from client.offsets import Offsets, offsets_at
 from client.range_reader import RangePart, RangeReader, damage_error
 from client.reader import FetchConfig
-from commands.connecting.librdkafka import warn
 from commands.records.selection import describe_partitions
+from commands.terminal.rows import warn
 from common.quantities import pluralize
 from protocol.constants import EARLIEST, LATEST
 from protocol.errors import DecodeError
@@ -91,7 +91,7 @@ class BackwardSearch:
 
 
 class LastRecords:
-    """Finds the offset at which the last `wanted` records of each partition begin. Warns if fewer records arrive."""
+    """Finds the offset at which the last `wanted` records of each partition begin."""
 
     def __init__(self, wanted: int, *, reads_committed: bool, is_full_scan: bool) -> None:
         self._wanted = wanted
@@ -103,6 +103,7 @@ class LastRecords:
 
         Only partitions whose start offset was guessed are tracked, because only these may yield too few records.
         """
+        self._with_gaps: list[TopicPartition] = []
         self._cause = (
             "transactions or compaction have left offsets without a record, and the search has reached its limit. "
             "--full-scan removes the limit"
@@ -127,8 +128,8 @@ class LastRecords:
         for each in unfinished:
             searches[each].give_up()
         guessed = [each for each in unfinished if searches[each].start > first[each]]
-        self._warn([each for each in guessed if searches[each].has_gaps])
-        self._unconfirmed = {each: self._wanted for each in guessed if not searches[each].has_gaps}
+        self._unconfirmed = dict.fromkeys(guessed, self._wanted)
+        self._with_gaps = [each for each in guessed if searches[each].has_gaps]
         # A partition without any visible record is read from its end.
         return {each: search.start for each, search in searches.items()}
 
@@ -136,11 +137,13 @@ class LastRecords:
         if records.partition in self._unconfirmed:
             self._unconfirmed[records.partition] -= bisect_left(records.offsets(), self._ends[records.partition])
 
-    def warn_if_fewer(self) -> None:
-        """Warns about partitions that yielded fewer records than wanted. Call it after all partitions were read to
-        their ends.
-        """
-        self._warn([each for each, missing in self._unconfirmed.items() if missing > 0])
+    def warn_of_guesses(self) -> None:
+        """Warns of the partitions that are likely to yield fewer records than wanted."""
+        warn(*self._describe("may have", self._with_gaps))
+
+    def describe_shortfall(self) -> list[str]:
+        """Describes the partitions that have yielded too few records. Call it after all were read to their ends."""
+        return self._describe("has", [each for each, missing in self._unconfirmed.items() if missing > 0])
 
     def _search(self, client: Client, searches: dict[TopicPartition, BackwardSearch]) -> None:
         config = FetchConfig(max_wait_ms=20, is_committed=self._reads_committed, prefetches=False)
@@ -152,12 +155,11 @@ class LastRecords:
                 for part in reader.read_first_parts(ranges):
                     searches[part.partition].add(part.offsets, _record_offsets(part))
 
-    def _warn(self, partitions: Collection[TopicPartition]) -> None:
-        if partitions:
-            wanted = pluralize(self._wanted, "record")
-            warn(
-                f"The output may have fewer than the last {wanted} of {describe_partitions(partitions)}: {self._cause}"
-            )
+    def _describe(self, verb: str, partitions: Collection[TopicPartition]) -> list[str]:
+        if not partitions:
+            return []
+        wanted = pluralize(self._wanted, "record")
+        return [f"The output {verb} fewer than the last {wanted} of {describe_partitions(partitions)}: {self._cause}"]
 
 
 def _record_offsets(part: RangePart) -> list[Sequence[int]]:

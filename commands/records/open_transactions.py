@@ -21,7 +21,7 @@ from client.reader import FetchConfig
 from commands.records.selection import describe_partitions
 from commands.result_rule import ResultRule
 from common.quantities import parse_duration
-from protocol.constants import LATEST, READ_COMMITTED
+from protocol.constants import LATEST
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches
@@ -53,12 +53,15 @@ def explain_command(partitions: Collection[TopicPartition]) -> str:
 
 
 class TransactionWait:
-    def __init__(self, client: Client, rule: ResultRule, wait_s: float, times: range = ALL_TIMES) -> None:
+    def __init__(
+        self, client: Client, rule: ResultRule, wait_s: float, times: range = ALL_TIMES, *, reads_committed: bool = True
+    ) -> None:
         """`times` has the timestamps of the records that the read wants."""
         self._client = client
         self._rule = rule
         self._wait_s = wait_s
         self._times = times
+        self._isolation = int(reads_committed)
 
     def find_ends(self, wanted: Ranges, is_stopping: Callable[[], bool] = lambda: False) -> Offsets:
         """Waits for open transactions, and returns the offset up to which each range can be read.
@@ -86,7 +89,7 @@ class TransactionWait:
     def _await_stable(self, ranges: Ranges, deadline_s: float, is_stopping: Callable[[], bool]) -> Ranges:
         """Waits until the ranges are below the last stable offsets. Returns the parts that are not."""
         while ranges:
-            stable = offsets_at(self._client, ranges, LATEST, isolation=READ_COMMITTED)
+            stable = offsets_at(self._client, ranges, LATEST, isolation=self._isolation)
             ranges = {
                 each: range(max(offsets.start, stable[each]), offsets.stop)
                 for each, offsets in ranges.items()

@@ -1,16 +1,15 @@
-"""The options that `produce` and `consume` share, and the librdkafka settings derived from them."""
+"""The options that `produce` and `consume` share, and the client properties derived from them."""
 
 from __future__ import annotations
 
 import argparse
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 from client.errors import ClientError
 from commands.arguments import add_common, bootstrap_of
 from commands.connecting.connection import client_properties, key_values
 from commands.connecting.library_settings import has_counterpart, is_of_java
-from commands.connecting.librdkafka import translate_properties
 from commands.records.template import Part, TemplateError, parse_template
 from common.escaping import escape
 
@@ -34,10 +33,10 @@ def add_client(parser: argparse.ArgumentParser, kind: str) -> None:
     add_common(parser)
 
 
-def client_settings(
+def merge_properties(
     kind: str, options: argparse.Namespace, defaults: Mapping[str, str], told: Mapping[str, str | None]
-) -> dict[str, Any]:
-    """Merges the client properties from all sources, and translates them into librdkafka settings.
+) -> dict[str, str]:
+    """Merges the client properties from all sources.
 
     Each source overrides the ones before it:
 
@@ -50,7 +49,7 @@ def client_settings(
     for key in typed:
         if not is_of_java(kind, key):
             raise ClientError(f"-X {escape(key)}: Kafka's {kind}s have no such property")
-    properties = {
+    return {
         **defaults,
         # The file may serve other clients as well.
         **{key: value for key, value in in_files.items() if has_counterpart(kind, key)},
@@ -58,7 +57,6 @@ def client_settings(
         **typed,
         "bootstrap.servers": bootstrap_of(options),
     }
-    return translate_properties(kind, properties)
 
 
 def has_chosen_partitioner(options: argparse.Namespace) -> bool:

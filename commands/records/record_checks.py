@@ -1,7 +1,7 @@
 """Keeps `produce` from writing records that contradict those that a topic already has.
 
 A key or value may lack the schema of the stored ones, or a key may go to another partition. If that is certain
-(`admin/stored_records.py`), the record is refused. If it is only likely, the user gets a warning.
+(`admin/stored_records.py`), the result rule applies. If it is only likely, the user gets a warning.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from admin.records import ProducerRecord
 from admin.stored_records import (
+    LARGE,
     OtherPartitioner,
     all_name_schemas,
     find_other_partitioner,
@@ -29,7 +30,6 @@ from commands.records.template import Field, Item
 from commands.schemas.locator import NAME_IT, may_have_registry, named_url, registry_of
 from commands.schemas.options import wants_encoding, wants_key_encoding, wants_value_encoding
 from commands.terminal.rows import warn
-from common.escaping import escape
 from protocol.constants import EARLIEST
 from protocol.records.record import Record
 
@@ -41,7 +41,6 @@ REGISTRY_TIMEOUT_S: Final = 10.0
 
 A node starts its built-in registry only when the first request arrives. The timeout leaves enough time for that start.
 """
-_FORCE: Final = "To write it as it is, add --force"
 
 
 class _Form(NamedTuple):
@@ -68,14 +67,14 @@ class RecordChecks:
         self._options = options
         self._encodes_keys = wants_key_encoding(options)
         self._has_decoded_input = wants_encoding(options)
-        self._checks_partitions = has_default_partitioner and not options.force
-        self._checks_keys = not (options.force or options.key_schema_id or _has_explicit_bytes(options, Item.KEY))
-        self._checks_values = not (
-            options.force or wants_value_encoding(options) or _has_explicit_bytes(options, Item.VALUE)
-        )
+        self._checks_partitions = has_default_partitioner
+        self._checks_keys = not (options.key_schema_id or _has_explicit_bytes(options, Item.KEY))
+        self._checks_values = not (wants_value_encoding(options) or _has_explicit_bytes(options, Item.VALUE))
         self._checked_keys: set[str] = set()
         self._checked_values: set[str] = set()
         self._checked_partitions: set[str] = set()
+        self._confirmed: set[str] = set()
+        """The topics of which a large sample has been read."""
         self._partitioners: dict[str, OtherPartitioner | None] = {}
         self._affects = lru_cache(1024)(OtherPartitioner.affects)  # Hashing each record in Python would be slow.
         self._sample = lru_cache(2)(partial(read_sample, client))
@@ -104,15 +103,25 @@ class RecordChecks:
         if topic not in self._partitioners:
             self._partitioners[topic] = find_other_partitioner(self._sample(topic), count) if count > 1 else None
         if (found := self._partitioners[topic]) is not None:
-            if not ((found.is_likely or is_tombstone) and self._affects(found, key)):
+            if not self._affects(found, key):
+                return
+            if not found.is_certain and topic not in self._confirmed:
+                found = self._partitioners[topic] = self._confirm(topic, found)
+            if not (found.is_likely or is_tombstone):
                 return
             text = (
                 f"the keys of {topic} {'are' if found.is_certain else 'seem to be'} in the partitions that librdkafka "
                 "chooses. In another partition, a key's records are out of order, and its tombstone deletes nothing. "
                 "To choose the same, add -X partitioner=consistent_random"
             )
-            refuse_or_warn(text, is_certain=found.is_certain)
+            self._reject_or_warn(text, is_certain=found.is_certain)
         self._checked_partitions.add(topic)
+
+    def _confirm(self, topic: str, suspected: OtherPartitioner) -> OtherPartitioner:
+        """Returns the finding from a large sample if that is certain, and otherwise the `suspected` one."""
+        self._confirmed.add(topic)
+        found = find_other_partitioner(read_sample(self._client, topic, size=LARGE), suspected.partitions)
+        return found if found is not None and found.is_certain else suspected
 
     def _check_key(self, keys: Source, record: ProducerRecord) -> None:
         if self._encodes_keys:
@@ -163,7 +172,7 @@ class RecordChecks:
                         warn(_describe_plain(original, "have", _subject_option(original)))
             return
         is_certain = needs_schema(sample, source, self._decoder)
-        refuse_or_warn(_describe_plain(source, "have", options), is_certain=is_certain)
+        self._reject_or_warn(_describe_plain(source, "have", options), is_certain=is_certain)
 
     def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
         """Refuses a key that is not encoded with the schema that a header of its record names.
@@ -174,7 +183,7 @@ class RecordChecks:
         error = self._find_error(keys, record)
         if error is not None and not isinstance(error, UnknownSchemaError):
             text = f"a header names the schema of a key, but {error}. To encode keys, add {_subject_option(keys)}"
-            refuse_or_warn(text, is_certain=bool(schema_header("key", record.headers)))
+            self._reject_or_warn(text, is_certain=bool(schema_header("key", record.headers)))
 
     def _check_encoded_key(self, keys: Source, record: ProducerRecord) -> None:
         stored = (each for _, each in (*self._sample(keys.topic, EARLIEST), *self._sample(keys.topic)))
@@ -187,6 +196,12 @@ class RecordChecks:
                 else f"If applications still write that form, delete the keys just written, and use {options} instead"
             )
             warn(f"some keys of {keys.topic} name their schema in other bytes, and so count as other keys. {remedy}")
+
+    def _reject_or_warn(self, text: str, *, is_certain: bool) -> None:
+        if is_certain:
+            self._options.result_rule.reject(text)
+        else:
+            warn(text)
 
     def _find_error(self, source: Source, record: Record | ProducerRecord) -> SerializationError | None:
         found = self._decoder.decode(getattr(record, source.part), source, record.headers)
@@ -223,12 +238,6 @@ def _has_explicit_bytes(options: argparse.Namespace, item: Item) -> bool:
     """Whether the user's format gives the keys or values an encoding, as in `%v{hex}`."""
     parts = options.format if isinstance(options.format, tuple) else ()
     return any(isinstance(each, Field) and each.item is item and each.form for each in parts)
-
-
-def refuse_or_warn(text: str, *, is_certain: bool) -> None:
-    if is_certain:
-        raise ClientError(f"{escape(text)}\n{_FORCE}.")
-    warn(text)
 
 
 def _prefix(source: Source) -> str:

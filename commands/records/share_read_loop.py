@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from copy import copy
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from admin.columns import FetchedRecords, Records
 from admin.offsets import OffsetSpec, move_offsets, resolve_offsets
@@ -19,7 +19,7 @@ from client.groups import SHARE
 from client.offsets import offsets_at
 from client.reader import waiting_text
 from client.share_consumer import Acknowledgement, AcquiredRecords, ShareConsumer
-from commands.connecting.librdkafka import warn
+from commands.connecting.librdkafka import warn_of_error
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
 from protocol.constants import EARLIEST, EARLIEST_LOCAL, LATEST
@@ -48,31 +48,21 @@ class QueueOptions(NamedTuple):
     """A function that tells the batches to leave out, if the share group also delivers aborted ones."""
 
 
-class ShareReadLoop(ReadLoop):
-    def __init__(
-        self,
-        client: Client,
-        queue: QueueOptions,
-        print_records: Print,
-        maximum: int | None,
-        timeout_s: float | None = None,
-    ) -> None:
-        self._queue = queue
-        self._print_records = print_records
+class QueueConsumer:
+    """The `RecordSource` of a share group. It closes `client` at the end."""
+
+    def __init__(self, client: Client, queue: QueueOptions) -> None:
+        self.records_max = RECORDS_MAX
+        """The most records that the next fetch may acquire."""
+        self.empty_since_s: float | None = None
+        """The time since which all fetches have returned nothing."""
+        self._client = client
+        self._consumer = ShareConsumer(client, queue.group, queue.topics, warn_of_error)
         self._found: deque[Records] = deque()
         self._due: dict[TopicPartition, dict[int, Acknowledgement]] = {}
         """The acknowledgements to send after the next write to the output, by partition and offset."""
-        self._empty_since_s: float | None = None
-        self._is_known_drained = False
-        super().__init__({"group.id": queue.group}, maximum, timeout_s, client)
 
-    def _open(self, settings: dict[str, Any], client: Client | None) -> None:
-        assert client is not None
-        self._consumer = ShareConsumer(client, self._queue.group, self._queue.topics, warn)
-        self._poll = self._next
-        self._cluster = client
-
-    def _next(self, timeout_s: float) -> Records | None:
+    def poll(self, timeout_s: float) -> Records | None:
         """Returns the next records from the share group, or None if there are none.
 
         If `timeout_s` is zero, the method returns only records that it has already fetched. With a positive timeout it
@@ -80,13 +70,24 @@ class ShareReadLoop(ReadLoop):
         the earlier records to the output and acknowledging them.
         """
         if not self._found and timeout_s:
-            left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
-            for acquired in self._consumer.poll(timeout_s, min(left, RECORDS_MAX)):
+            for acquired in self._consumer.poll(timeout_s, self.records_max):
                 self._found.extend(self._records_in(acquired))
             is_empty = self._consumer.is_reading
-            self._empty_since_s = (self._empty_since_s or time.monotonic()) if is_empty else None
-            self._is_known_drained &= is_empty
+            self.empty_since_s = (self.empty_since_s or time.monotonic()) if is_empty else None
         return self._found.popleft() if self._found else None
+
+    def set_outcome(self, records: Records, outcome: Acknowledgement) -> None:
+        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), outcome))
+
+    def store_offsets(self, offsets: Mapping[TopicPartition, int]) -> None:
+        """Sends the outcomes. A share group acknowledges single records, and not positions."""
+        for partition, outcomes in self._due.items():
+            self._consumer.acknowledge(partition, outcomes)
+        self._due.clear()
+
+    def close(self) -> None:
+        self._consumer.close()
+        self._client.close()
 
     def _records_in(self, acquired: AcquiredRecords) -> Iterator[Records]:
         partition = acquired.partition
@@ -108,12 +109,29 @@ class ShareReadLoop(ReadLoop):
         if gaps:
             self._due.setdefault(partition, {}).update(dict.fromkeys(gaps, Acknowledgement.GAP))
 
+
+class ShareReadLoop(ReadLoop[QueueConsumer]):
+    def __init__(
+        self,
+        client: Client,
+        queue: QueueOptions,
+        print_records: Print,
+        maximum: int | None,
+        timeout_s: float | None = None,
+    ) -> None:
+        super().__init__(QueueConsumer(client, queue), maximum, timeout_s)
+        self._cluster = client
+        self._queue = queue
+        self._print_records = print_records
+        self._drained_since_s: float | None = None
+        """The source's `empty_since_s` when the queue was last found to be drained."""
+
     def wanted(self, records: Records) -> Records:
         if self._queue.is_aborted is None or not self._queue.is_aborted(records):
             return records
         # A rejected record could become a dead letter, which is an ordinary record.
         outcome = Acknowledgement.ACCEPT if self._queue.outcome is Acknowledgement.REJECT else self._queue.outcome
-        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), outcome))
+        self._source.set_outcome(records, outcome)
         return records.part(0, 0)
 
     def text_of(self, records: Records) -> bytes:
@@ -122,20 +140,22 @@ class ShareReadLoop(ReadLoop):
         except ClientError as error:
             if len(records) > 1 or not self._queue.rejects_unprintable:
                 raise  # `ReadLoop` tries several records again one by one.
-            warn(error)
+            warn_of_error(error)
             text, outcome = b"", Acknowledgement.REJECT
-        self._due.setdefault(records.partition, {}).update(dict.fromkeys(records.offsets(), outcome))
+        self._source.set_outcome(records, outcome)
         return text
 
     def is_over(self) -> bool:
-        since_s = self._empty_since_s
-        if since_s is None or time.monotonic() - since_s < DRAINED_S or self._is_known_drained:
+        if self._maximum is not None:
+            self._source.records_max = min(self._maximum - self.count, RECORDS_MAX)
+        since_s = self._source.empty_since_s
+        if since_s is None or time.monotonic() - since_s < DRAINED_S or since_s == self._drained_since_s:
             return False
         if (topic := self._topic_with_remote_records()) is not None:
-            warn(waiting_text(topic))
-            self._empty_since_s = None
+            warn_of_error(waiting_text(topic))
+            self._source.empty_since_s = None
             return False
-        self._is_known_drained = True
+        self._drained_since_s = since_s
         return self._queue.ends_when_drained
 
     def _topic_with_remote_records(self) -> str | None:
@@ -158,17 +178,15 @@ class ShareReadLoop(ReadLoop):
             return None
         return next((each.topic for each in unread if max(unread[each], starts[each]) < local_starts[each]), None)
 
-    def _store(self) -> None:
-        for partition, outcomes in self._due.items():
-            self._consumer.acknowledge(partition, outcomes)
-        self._due.clear()
 
-
-def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
+def ensure_share_group(
+    client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec
+) -> list[str]:
     """Creates the share group if it is missing. In partitions where it has no start offset, sets one at `where`.
 
     Without a start offset, the group would by default begin at the end of the partition, and skip the existing records.
     An existing group can lack start offsets too, for example after its topic was deleted and created again.
+    Returns a sentence for each topic whose existing records the group will skip nevertheless.
     """
     found = find_group(client, group)
     if found is not None and found.type != SHARE:
@@ -176,7 +194,7 @@ def ensure_share_group(client: Client, group: str, partitions: Collection[TopicP
     known = {} if found is None else positions_of(client, group, SHARE)
     missing = [each for each in partitions if each not in known]
     if found is not None and (not missing or _has_own_start(client, group)):
-        return
+        return []
     offsets = resolve_offsets(client, missing, where)
     try:
         move_offsets(client, group, SHARE, offsets)
@@ -185,11 +203,13 @@ def ensure_share_group(client: Client, group: str, partitions: Collection[TopicP
             raise
         # Another worker may have been faster.
         known, ends = positions_of(client, group, SHARE), offsets_at(client, missing, LATEST)
-        for topic in sorted({each.topic for each in missing if each not in known and offsets[each] < ends[each]}):
-            warn(
-                f"group {group} has other workers and no offsets in {topic}, so it skips the records that are there "
-                "now. To get them, stop its workers and use `barnabas group seek`"
-            )
+        skipped = {each.topic for each in missing if each not in known and offsets[each] < ends[each]}
+        return [
+            f"Group {group} has other workers and no offsets in {topic}, so it skips the records that are there now. "
+            "To get them, stop its workers and use `barnabas group seek`"
+            for topic in sorted(skipped)
+        ]
+    return []
 
 
 def _has_own_start(client: Client, group: str) -> bool:

@@ -1,24 +1,27 @@
 """A consumer that reads partitions without a group.
 
 librdkafka's consumer always looks up a group coordinator, which makes the cluster create `__consumer_offsets`.
-`StandaloneConsumer` avoids that lookup. It has the part of librdkafka's consumer interface that `ReadLoop` uses, and
-takes the same settings.
+`StandaloneConsumer` avoids that lookup, and does not need the library. It takes the same settings.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterator, Mapping
-from typing import Any, Final, NamedTuple
+from collections.abc import Iterator, Mapping, Set
+from contextlib import suppress
+from typing import Any, Final
 
 from admin.columns import FetchedRecords, Records
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.reader import FetchConfig, Reader
 from client.settings import Settings
-from commands.connecting.librdkafka import library, warn
+from commands.connecting.librdkafka import warn_of_error
+from commands.records.record_source import EndOfPartition, FailureKind, Polled, ReadFailure, ReadRefusedError
+from commands.records.selection import Selection
 from common.escaping import escape
+from common.quantities import INT_MAX, is_whole_number
 from protocol.constants import EARLIEST, LATEST
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
@@ -26,7 +29,6 @@ from protocol.records.fetched import Fetched, batches_of
 
 TIMES: Final = Settings(request_timeout_s=5, keeps_trying=True)
 """The client settings for reading without a group: retry forever, in short attempts so that Ctrl-C is noticed."""
-INT_MAX: Final = 2**31 - 1
 _RESETS: Final = {
     "latest": LATEST,
     "earliest": EARLIEST,
@@ -36,71 +38,37 @@ _RESETS: Final = {
     **dict.fromkeys(("smallest", "beginning"), EARLIEST),
     "error": None,
 }
-
-
-class ReadRefusedError(RefusedError):
-    """The client is not authorized to read."""
-
-
-class Failure(NamedTuple):
-    """An error or an end-of-partition event, with the same methods as librdkafka's `Message`."""
-
-    partition_of: TopicPartition
-    offset_of: int
-    error_of: Any
-
-    def error(self) -> Any:
-        return self.error_of
-
-    def topic(self) -> str:
-        return self.partition_of.topic
-
-    def partition(self) -> int:
-        return self.partition_of.partition
-
-    def offset(self) -> int:
-        return self.offset_of
+_FAILURES: Final[Mapping[int, FailureKind]] = {
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED: FailureKind.DENIED,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: FailureKind.MISSING,
+}
 
 
 class StandaloneConsumer:
-    def __init__(self, client: Client, settings: Mapping[str, Any]) -> None:
-        """Creates a consumer that reads through `client`. `settings` is a librdkafka consumer configuration."""
-        self._reader = Reader(client, _fetch_config(settings), warn)
+    def __init__(
+        self,
+        client: Client,
+        settings: Mapping[str, Any],
+        starts: Mapping[TopicPartition, int],
+        selection: Selection | None = None,
+    ) -> None:
+        """Creates a consumer that reads through `client` from the offsets in `starts`, and closes it at the end.
+
+        `settings` is a librdkafka consumer configuration. `selection` says which new partitions to discover.
+        """
+        self._client = client
+        self._reader = Reader(client, _fetch_config(settings), warn_of_error)
         self._checks_crc = settings.get("check.crcs") == "true"
         self._reset = _choice(settings, "auto.offset.reset", _RESETS)
-        self._ends: dict[TopicPartition, Fetched] = {}
-        """The latest result of each partition that has been read to its end."""
+        self._selection = selection
+        self._ends: dict[TopicPartition, EndOfPartition] = {}
         self._fetched: deque[Fetched] = deque()
-        self._found: Iterator[Records | Failure] = iter(())
-        self._left: set[TopicPartition] = set()
-        self._errors = library().KafkaError
-
-    def incremental_assign(self, partitions: list[Any]) -> None:
-        starts = {TopicPartition(each.topic, each.partition): each.offset for each in partitions}
-        self._left -= starts.keys()
-        self._ends = {each: end for each, end in self._ends.items() if each not in starts}
+        self._found: Iterator[Polled] = iter(())
+        self._assigned = set(starts)
+        self._paused: set[TopicPartition] = set()
         self._reader.add(starts)
 
-    def pause(self, partitions: list[Any]) -> None:
-        """Stops reading the partitions."""
-        for each in partitions:
-            partition = TopicPartition(each.topic, each.partition)
-            self._left.add(partition)
-            self._reader.drop(partition)
-
-    def store_offsets(self, offsets: list[Any]) -> None:
-        """Does nothing, since there is no group."""
-
-    def get_watermark_offsets(self, partition: Any, *, cached: bool) -> tuple[int, int]:
-        """Returns -1 for the log start offset, and the high watermark if the partition has been read to its end."""
-        end = self._ends.get(TopicPartition(partition.topic, partition.partition))
-        return -1, -1 if end is None else end.high_watermark
-
-    def poll(self, timeout_s: float) -> Records | Failure | None:
-        """Returns the next records or the next error event, or None if nothing arrives in time.
-
-        Raises ReadRefusedError if reading cannot continue.
-        """
+    def poll(self, timeout_s: float) -> Polled | None:
         if (found := self._next_found()) is not None:
             return found
         try:
@@ -109,65 +77,93 @@ class StandaloneConsumer:
             raise ReadRefusedError(ErrorCode.UNKNOWN_SERVER_ERROR, escape(str(error))) from None
         return self._next_found()
 
-    def _next_found(self) -> Records | Failure | None:
+    def store_offsets(self, offsets: Mapping[TopicPartition, int]) -> None:
+        """Does nothing, since there is no group."""
+
+    def close(self) -> None:
+        self._reader.close()
+        self._client.close()
+
+    def assignment(self) -> Set[TopicPartition]:
+        return self._assigned
+
+    def ends(self) -> Mapping[TopicPartition, EndOfPartition]:
+        return self._ends
+
+    def pause(self, partition: TopicPartition) -> None:
+        self._paused.add(partition)
+        self._ends.pop(partition, None)
+        self._reader.drop(partition)
+
+    def discover_partitions(self) -> None:
+        if self._selection is None:
+            return
+        with suppress(ClientError):
+            everything = self._reader.partitions()
+            names = {*self._selection.topics({each.topic for each in everything})}
+            there = [each for each in everything if each.topic in names]
+            new = [each for each in self._selection.partitions(there) if each not in self._assigned]
+            self._assigned.update(new)
+            self._paused.difference_update(new)
+            self._reader.add(dict.fromkeys(new, EARLIEST))
+
+    def _next_found(self) -> Polled | None:
         while (found := next(self._found, None)) is None and self._fetched:
             self._found = self._found_in(self._fetched.popleft())
         return found
 
-    def partitions(self) -> list[TopicPartition]:
-        """Returns all partitions of the cluster. Raises ClientError."""
-        return self._reader.partitions()
-
-    def close(self) -> None:
-        self._reader.close()
-
-    def _found_in(self, fetched: Fetched) -> Iterator[Records | Failure]:
+    def _found_in(self, fetched: Fetched) -> Iterator[Polled]:
         partition = fetched.partition
-        if partition in self._left:
+        if partition in self._paused:
             return
-        if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None:
-            warn(
-                f"{partition} has no offset {fetched.start} any more: reading continues according to auto.offset.reset"
-            )
-            self._reader.add({partition: self._reset})
-        elif fetched.is_truncated:
+        previous_end = self._ends.pop(partition, None)
+        if fetched.error_code or fetched.is_truncated:
+            yield self._handle_failure(fetched)
+        elif fetched.is_at_end:
+            self._ends[partition] = EndOfPartition(partition, fetched.start, fetched.high_watermark)
+            if previous_end is None or previous_end.offset != fetched.start:
+                yield self._ends[partition]
+        else:
+            try:
+                yield from self._records_in(fetched)
+            except DecodeError as error:
+                self.pause(partition)
+                yield ReadFailure(partition, FailureKind.CORRUPT, str(error))
+
+    def _records_in(self, fetched: Fetched) -> Iterator[Records]:
+        for batch in batches_of(fetched, checks_crc=self._checks_crc):
+            if fetched.partition in self._paused:
+                return
+            records = FetchedRecords.of(fetched.partition, batch)
+            if batch.base_offset < fetched.start:
+                records = records.part(bisect_left(records.offsets(), fetched.start))
+            if records:
+                yield records
+
+    def _handle_failure(self, fetched: Fetched) -> ReadFailure:
+        partition = fetched.partition
+        if fetched.is_truncated:
             why = f"The log of {partition} was truncated to offset {fetched.start}, and has lost records that were read"
             if self._reset is None:
-                self._reader.drop(partition)
-                yield self._failure(fetched, self._errors._LOG_TRUNCATION, why)
-            else:
-                warn(f"{why}: it continues there")
-        elif fetched.error_code:
-            why = str(RefusedError(fetched.error_code, None, "read", topic=partition.topic))
-            yield self._failure(fetched, fetched.error_code, why)
-        elif fetched.is_at_end:
-            previous, self._ends[partition] = self._ends.get(partition), fetched
-            if previous is None or previous.start != fetched.start:
-                yield self._failure(fetched, self._errors._PARTITION_EOF, "")
-        else:
-            self._ends.pop(partition, None)
-            try:
-                for batch in batches_of(fetched, checks_crc=self._checks_crc):
-                    if partition in self._left:
-                        return
-                    records = FetchedRecords.of(partition, batch)
-                    if batch.base_offset < fetched.start:
-                        records = records.part(bisect_left(records.offsets(), fetched.start))
-                    if records:
-                        yield records
-            except DecodeError as error:
-                self._reader.drop(partition)
-                self._left.add(partition)
-                yield self._failure(fetched, self._errors._BAD_MSG, str(error))
-
-    def _failure(self, fetched: Fetched, code: int, text: str) -> Failure:
-        return Failure(fetched.partition, fetched.start, self._errors(code, text))
+                self.pause(partition)
+                return ReadFailure(partition, FailureKind.STOPPED, why)
+            return ReadFailure(partition, FailureKind.SKIPPED, f"{why}: it continues there")
+        if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None:
+            self._reader.add({partition: self._reset})
+            why = f"{partition} has no offset {fetched.start} any more"
+            return ReadFailure(
+                partition, FailureKind.SKIPPED, f"{why}: reading continues according to auto.offset.reset"
+            )
+        kind = _FAILURES.get(fetched.error_code, FailureKind.STOPPED)
+        if kind is FailureKind.MISSING:
+            self._assigned.discard(partition)  # If it is recreated, it is discovered as a new partition.
+        return ReadFailure(partition, kind, str(RefusedError(fetched.error_code, None, "read", topic=partition.topic)))
 
 
 def _fetch_config(settings: Mapping[str, Any]) -> FetchConfig:
     def number(key: str, usual: int) -> int:
         text = str(settings.get(key, usual))
-        if not text.isascii() or not text.isdigit() or int(text) > INT_MAX:
+        if not is_whole_number(text, INT_MAX):
             raise ClientError(f"{key}={escape(text)} must be a number from 0 to {INT_MAX}")
         return int(text)
 

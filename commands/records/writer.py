@@ -5,12 +5,12 @@ from __future__ import annotations
 import signal
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any, Final
+from contextlib import closing, contextmanager, suppress
+from typing import Any, Final, Self
 
 from admin.records import ProducerRecord
 from client.errors import ClientError, RefusedError
-from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn_of_error
 from commands.records.send_window import SendWindow
 from common.escaping import escape
 from common.quantities import pluralize
@@ -41,6 +41,10 @@ class RecordRejectedError(ClientError):
 
 
 class Writer:
+    """Use a writer in a `with` statement, which closes it. librdkafka's threads call into Python, for example to verify
+    a certificate, and such a call hangs the process if Python is already exiting.
+    """
+
     def __init__(self, settings: Mapping[str, Any], on_delivery: Callable[[Any, Any], None]) -> None:
         """Creates the producer. When a record is written or has failed, `on_delivery` is called with two arguments: the
         error or None, and librdkafka's message object.
@@ -64,6 +68,22 @@ class Writer:
         self._callback = self._report_delivery
         """Bound only once. A new method object for each queued record would keep the garbage collector busy."""
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *details: object) -> None:
+        self._close_producer()
+
+    def _close_producer(self) -> None:
+        """Discards the records that `flush` has not delivered, and waits for librdkafka's threads to stop."""
+        with suppress(library().KafkaException), closing(self._producer):  # The caller already has a fatal error.
+            self._producer.purge()
+            self._producer.poll(0)
+
+    @property
+    def pending(self) -> int:
+        return self._pending
+
     def _create_producer(self) -> Any:
         with as_client_errors():
             return library().Producer(self._settings)
@@ -77,7 +97,9 @@ class Writer:
         if size_bytes < self._settings[_BATCH_BYTES]:
             self.wait_for_outcomes()
             self._settings[_BATCH_BYTES] = size_bytes
-            self._producer = self._create_producer()
+            producer = self._create_producer()
+            self._close_producer()
+            self._producer = producer
 
     def wait_for_outcomes(self) -> None:
         """Waits until every queued record is written or has failed. Unlike `flush`, leaves the signal handlers
@@ -182,7 +204,7 @@ class Writer:
         if is_refusal(error):
             self._refusal, self._is_refused = text_of(error), True
         else:
-            warn(error)
+            warn_of_error(error)
 
     def _drop_refused(self) -> None:
         """Discards the queued records after an authentication failure, as Java's producer does. Otherwise librdkafka
@@ -204,7 +226,7 @@ class Writer:
             errors = library().KafkaError
             if error.code() in (errors._PURGE_QUEUE, errors._PURGE_INFLIGHT) and self.stopped_by is not None:
                 error = errors(errors._FAIL, "interrupted before a node confirmed it")
-            elif error.code() == errors._PURGE_QUEUE:
+            elif error.code() == errors._PURGE_QUEUE and self._refusal:
                 error = errors(errors._AUTHENTICATION, self._refusal)
         self._on_delivery(error, message)
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from enum import Enum
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -18,6 +19,7 @@ type Row = Mapping[str, object]
 
 NOTHING: Final = "-"
 """A table's placeholder for a missing value."""
+_warning_prefixes: Final = ["barnabas: warning:"]
 
 
 class OutputMode(Enum):
@@ -111,7 +113,17 @@ def warn(*problems: str) -> None:
     """Prints warnings about a command that succeeds, but perhaps not as the user expects."""
     sys.stdout.flush()
     for problem in problems:
-        print(f"barnabas: warning: {escape(problem)}", file=sys.stderr)
+        print(f"{_warning_prefixes[-1]} {escape(problem)}", file=sys.stderr)
+
+
+@contextmanager
+def warning_prefix(prefix: str) -> Iterator[None]:
+    """Makes `warn` begin its lines with `prefix`, for a command that imitates another program."""
+    _warning_prefixes.append(prefix)
+    try:
+        yield
+    finally:
+        _warning_prefixes.pop()
 
 
 def show_details(

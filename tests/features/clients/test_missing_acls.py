@@ -100,7 +100,7 @@ def test_producing_to_an_invalid_topic_name_is_reported(guarded: BarnabasNode) -
 
 def test_a_consumer_can_describe_its_topic(guarded: BarnabasNode) -> None:
     assert run(guarded, "bob", "topic describe orders other") == (
-        "WARN the settings of orders, other are not shown: this user lacks describe-configs\n"
+        "barnabas: warning: the settings of orders, other are not shown: this user lacks describe-configs\n"
     )
 
 

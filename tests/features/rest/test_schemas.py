@@ -147,7 +147,7 @@ def test_consume_decodes_for_people_and_keeps_the_bytes_for_scripts(proxy: Proxy
     }
     assert run(proxy, f"consume {topic} -n 1 -f %v{{hex}}").out == data.hex()
     down = run(proxy, f"consume {topic} -e --decode --schema-registry 127.0.0.1:{free_ports(1)[0]}")
-    assert (down.code, down.out, down.errors.count("WARN")) == (1, "", 0)
+    assert (down.code, down.out, down.errors.count("warning:")) == (1, "", 0)
     assert "Connection refused; start it, or name the registry" in down.errors
     unknown = command(f"consume {topic} -e --decode -b {proxy.bootstrap}")
     assert (unknown.code, "No Schema Registry is known" in unknown.errors) == (1, True)

@@ -101,7 +101,7 @@ def test_a_tombstone_gets_a_warning_whose_option_works(sql, tmp_path):
         for value in '{"name":"ann"}', None:
             producer.produce("deleted", value, "1")
     warnings, is_same = copy(sql, tmp_path, "deleted", "-Z")
-    assert is_same and warnings.count("WARN") == 1 and "-Z" in warnings
+    assert is_same and warnings.count("barnabas: warning:") == 1 and "-Z" in warnings
 
 
 def test_keys_and_values_with_a_string_schema_gain_no_quotes(sql, tmp_path):
@@ -109,7 +109,7 @@ def test_keys_and_values_with_a_string_schema_gain_no_quotes(sql, tmp_path):
     schemas = "--schema", tmp_path / "s.avsc", "--key-schema", tmp_path / "s.avsc"
     assert sql.command("produce", "quoted", '"a \\"b\\""', '""', "-k", "k", *schemas)[0] == 0
     warnings, is_same = copy(sql, tmp_path, "quoted", *schemas)
-    assert is_same and warnings.count("WARN") == 1 and "--key-subject" in warnings
+    assert is_same and warnings.count("barnabas: warning:") == 1 and "--key-subject" in warnings
 
 
 def test_formulas_are_escaped_by_default_and_come_back_unchanged(sql, tmp_path):

@@ -2,15 +2,25 @@
 
 import json
 import re
+import sys
 import time
 from html import unescape
+from unittest.mock import Mock
 
 import pytest
 
+from admin.records import CREATE_TIME, LOG_APPEND_TIME
+from client.addresses import parse_addresses
+from client.client import Client
+from client.errors import ClientError
+from client.records import delete_records
+from commands.records import open_transactions
+from commands.records.time_range import TimeRange
+from protocol.ids import TopicPartition
 from tests.features.values.tools import new_name, parse_pairs
 from tests.features.values.topics import TOPICS, fill_plainly, send
 from tests.support.kafka_commands import Commands
-from tests.support.waiting import DEADLINE_S
+from tests.support.waiting import DEADLINE_S, NEVER_S, wait_until
 
 
 def numbered(*numbers):
@@ -42,13 +52,18 @@ def test_the_last_records_are_those_of_a_stock_consumer(tools, kind):
 
 
 @pytest.mark.parametrize("fetches", [0, 1])
-def test_a_search_that_reaches_its_limit_warns_only_of_missing_records(tools, monkeypatch, fetches):
+def test_only_a_read_without_an_end_limits_the_search_for_the_last_records(tools, monkeypatch, fetches):
     monkeypatch.setattr("commands.records.last_records.FETCHES_MAX", fetches)
-    topic, last_two = filled(tools, "transactions"), ("-o", -2, "-e", "--read-committed")
-    assert tools.consume_values(topic, *last_two) == []
+    topic = filled(tools, "transactions")
+    for options in (["-e"], ["-n", 2, "--full-scan"]):
+        assert (tools.consume_values(topic, "-o", -2, *options), tools.warnings) == ([2, 3], "")
+
+
+def test_too_few_last_records_after_a_failed_search_are_an_error(tools, monkeypatch):
+    monkeypatch.setattr("commands.records.last_records.LastRecords._search", Mock(side_effect=ClientError("Slow")))
+    tools.run("consume", topic := filled(tools, "transactions"), "-o", -2, "-e", code=1)
     assert f"fewer than the last 2 records of {topic}-0" in tools.warnings
-    assert (tools.consume_values(topic, *last_two, "--full-scan"), tools.warnings) == ([2, 3], "")
-    assert (tools.consume_values(timed(tools, 1, 2, 3), *last_two), tools.warnings) == ([2, 3], "")
+    assert (tools.consume_values(timed(tools, 1, 2, 3), "-o", -2, "-e"), tools.warnings) == ([2, 3], "")
 
 
 def test_the_end_still_counts_offsets(tools):
@@ -64,7 +79,7 @@ def test_the_end_still_counts_offsets(tools):
     ]
 
 
-def test_a_range_of_times_has_all_its_records_or_a_warning(tools):
+def test_a_range_of_times_has_all_its_records(tools):
     topic = timed(tools, 5, 10, 20, 11, 9, 30, 19, 40)
     assert (tools.consume_values(topic, "-o", "@10", "-u", "@20"), tools.warnings) == ([10, 11, 19], "")
     in_range = "_time between '1970-01-01 00:00:00.01Z' and '1970-01-01 00:00:00.019Z'"
@@ -72,15 +87,24 @@ def test_a_range_of_times_has_all_its_records_or_a_warning(tools):
     assert "may lack earlier records" in tools.page(f"/topics/{topic}?until=1h")
 
 
-def test_a_range_of_times_reads_a_large_log_only_if_asked(tools, monkeypatch):
-    monkeypatch.setattr("commands.records.time_range.lookahead_of", lambda _: 250)
-    topic = timed(tools, 1, 20, 21, 2, 22, 23, 3, 24, 25, 26, 4)
-    assert tools.consume_values(topic, "-u", "@20") == [1, 2, 3]
-    assert f"may have stopped early in {topic}-0" in tools.warnings
-    assert (tools.consume_values(topic, "-u", "@20", "--full-scan"), tools.warnings) == ([1, 2, 3, 4], "")
+def test_a_range_of_times_stops_early_only_where_the_broker_sets_the_timestamps():
+    for timestamp_type, is_full_scan, ends in (
+        (CREATE_TIME, False, False),
+        (LOG_APPEND_TIME, False, True),
+        (LOG_APPEND_TIME, True, False),
+    ):
+        records = Mock(timestamp_type=timestamp_type, timestamps=lambda: [1, 20])
+        assert TimeRange(None, 20, is_full_scan=is_full_scan).select(records, 100)[1] == ends
+
+
+def test_a_range_of_times_finds_records_that_arrived_much_later(tools):
+    topic = timed(tools, 1)
+    with tools.stock_producer() as client:
+        for _ in range(40):
+            client.produce(topic, bytes(900_000), timestamp=30)
+        send(client, topic, [{"value": "2", "timestamp": 2}])
+    assert (tools.consume_values(topic, "-u", "@20"), tools.warnings) == ([1, 2], "")
     assert (tools.consume_values(topic, "-o", "@20", "-u", "@20"), tools.warnings) == ([], "")
-    ordered = timed(tools, 1, 2, 3, 4, 5, config={"message.timestamp.type": "LogAppendTime"})
-    assert (tools.consume_values(ordered, "-u", "@20"), tools.warnings) == ([], "")
 
 
 def test_a_range_that_ends_in_the_future_passes_later_records(tools):
@@ -145,15 +169,23 @@ def test_a_waiting_consumer_says_that_an_open_transaction_holds_records_back(too
     assert [f"An open transaction holds back records of {topic}-0" in each for each in warnings] == [True]
 
 
-def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
+def test_each_export_fails_or_says_that_an_open_transaction_has_ended_it(tools):
     topic = timed(tools, 1)
     with tools.stock_producer(is_transactional=True) as client:
         client.begin_transaction()
         send(client, topic, numbered(2))
         fill_plainly(tools, topic, numbered(3))
-        for options in (["-e"], ["-e", "-g", new_name()], ["-e", "-o", -1], ["-u", "@+1s"]):
-            assert tools.consume_values(topic, *options) == [1]
-            assert f"An open transaction has ended the output early in {topic}-0" in tools.warnings
+        now, held = ("--transaction-wait", "0s"), f"An open transaction holds back committed records of {topic}-0"
+        for options in (["-e"], ["-e", "-o", -1], ["-e", "-n", 2], ["-u", "@+1s"]):
+            tools.run("consume", topic, *options, *now, code=1)
+            assert held in tools.warnings and "--transaction-wait" in tools.warnings
+        assert tools.run("consume", topic, "-e", *now, code=1) == ""
+        for options in (["--allow-partial"], ["-g", new_name()]):
+            assert tools.consume_values(topic, "-e", *options, *now) == [1]
+            assert f"warning: {held}" in tools.warnings
+        for options, values in ((["-e", "-n", 1], [1]), (["-u", "@20"], [1]), (["-e", "-o", "end"], [])):
+            assert tools.consume_values(topic, *options, "--transaction-wait", f"{NEVER_S}s") == values
+            assert tools.warnings == ""
         assert (tools.consume_values(topic, "--read-committed", "-u", -2), tools.warnings) == ([1], "")
         assert tools.consume_values(topic, "-e", "-g", new_name(), "--read-uncommitted") == [1, 2, 3]
         assert "open transaction" in tools.download(topic).splitlines()[-1]
@@ -163,6 +195,59 @@ def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
         assert json.loads(tools.run(*count, "--allow-partial")) == {"n": 1}
         assert "warning: An open transaction" in tools.warnings
         client.abort_transaction(DEADLINE_S)
+
+
+@pytest.mark.parametrize("options", [[], ["-n", 9], ["-g", "waiting"], None], ids=["all", "-n", "group", "sql"])
+def test_a_read_waits_for_the_committed_records_behind_a_transaction(tools, monkeypatch, options):
+    topic, wait = timed(tools, 1), ("--transaction-wait", f"{NEVER_S}s")
+    with tools.stock_producer(is_transactional=True) as client:
+        client.begin_transaction()
+        send(client, topic, numbered(2))
+        fill_plainly(tools, topic, numbered(3))
+
+        def abort_once_found(search, part, find=open_transactions.CommitSearch.finds_commit):
+            client.abort_transaction(DEADLINE_S)
+            return find(search, part)
+
+        monkeypatch.setattr(open_transactions.CommitSearch, "finds_commit", abort_once_found)
+        if options is None:
+            assert json.loads(tools.run("sql", f"select count(*) n from {topic}", *wait)) == {"n": 2}
+        else:
+            assert tools.consume_values(topic, "-e", *options, *wait) == [1, 3]
+    assert tools.warnings == ""
+
+
+def test_records_that_are_deleted_during_a_read_are_an_error(tools, monkeypatch):
+    topic = timed(tools, 1, 2, 3, 4, 5)
+
+    def trim_and_select(records, printer=lambda records: b"".join(records.values())):
+        if records.offsets() == [0]:
+            with Client(parse_addresses(tools.broker.bootstrap_servers)) as client:
+                delete_records(client, {TopicPartition(topic, 0): 4})
+        return printer(records)
+
+    monkeypatch.setattr("commands.client.consume.printer", lambda *_, **__: trim_and_select)
+    out = tools.run("consume", topic, "-e", "-f", "%v", "-X", "max.partition.fetch.bytes=1", code=1)
+    assert out in ("15", "125") and f"The output lacks records of {topic}-0" in tools.warnings
+
+
+def test_a_read_without_a_group_needs_no_librdkafka(tools, monkeypatch):
+    topic = timed(tools, 1, 2)
+    monkeypatch.setitem(sys.modules, "confluent_kafka", None)
+    for options in (["-e"], ["-n", 2, "-q", new_name()]):
+        assert tools.consume_values(topic, *options) == [1, 2]
+    tools.run("consume", topic, "-e", "-g", new_name(), code=1)
+    assert "needs the package confluent-kafka" in tools.warnings
+
+
+def test_a_queues_export_has_the_end_only_if_all_jobs_are_finished(tools):
+    topic, group = timed(tools, 1, 2, 3), new_name()
+    tools.consume_values(topic, "-n", 2, "-q", group)
+    assert json.loads(tools.run("group", "export", group, has_registry=False))["offset"] <= 2
+    assert f"not known to have finished {topic}-0" in tools.warnings
+    tools.consume_values(topic, "-n", 1, "-q", group)
+    wait_until(lambda: '"lag": 0' in tools.run("group", "describe", group, has_registry=False), "no job is left")
+    assert (json.loads(tools.run("group", "export", group, has_registry=False))["offset"], tools.warnings) == (3, "")
 
 
 @pytest.mark.parametrize("lookahead", [1, 100])

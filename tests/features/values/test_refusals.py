@@ -41,7 +41,9 @@ def test_a_key_for_another_partition_is_refused_unless_the_user_has_chosen(tools
     assert 'name="force"' in refused.text and len(tools.broker.records(topic)) == len(KEYS)
 
     # Tombstones are no part of the sample, so each of these meets the same evidence.
-    for options in (["--force"], ["-p", 0], ["-Xpartitioner=murmur2_random"], ["-Xpartitioner=consistent_random"]):
+    tools.run("produce", topic, "", "-Z", "-k", MOVED, "--force")
+    assert tools.warnings.startswith(f"barnabas: warning: the keys of {topic} are in")
+    for options in (["-p", 0], ["-Xpartitioner=murmur2_random"], ["-Xpartitioner=consistent_random"]):
         tools.run("produce", topic, "", "-Z", "-k", MOVED, *options)
         assert tools.warnings == ""
     tools.run("produce", topic, "", "-Z", "-k", UNMOVED)
@@ -78,12 +80,16 @@ def test_plain_data_among_records_with_a_schema_is_refused(tools, tmp_path, part
     tools.run("produce", topic, *plain, *fitting)
     assert tools.warnings == ""
 
-    for options in ([*plain, "--force"], ["-f", r"%k{hex} %v{hex}\n", "--file", tmp_path / "hex"]):
-        tools.run("produce", filled(), *options)
-        assert tools.warnings == ""
+    tools.run("produce", filled(), *plain, "--force")
+    assert f"warning: the {part}s of" in tools.warnings
+    tools.run("produce", filled(), "-f", r"%k{hex} %v{hex}\n", "--file", tmp_path / "hex")
+    assert tools.warnings == ""
+    tools.run("produce", filled(1), *plain, code=1)
     for fields in ({"force": "1"}, {f"{part}-form": "base64"}):
         assert submit(tools, filled(), key="YQ==", value="YQ==", **fields).status == 303
-    for topic, has_registry in ((filled(4), True), (filled(), False)):
+    other_subject = tools.new_topic()
+    tools.produce_lines(other_subject, tools.run("consume", filled(4), "-e"))
+    for topic, has_registry in ((other_subject, True), (filled(), False)):
         tools.run("produce", topic, *plain, has_registry=has_registry)
         assert f"writes plain {part}s" in tools.warnings
         tools.run("produce", topic, *plain)  # The sample is mixed now.
@@ -96,7 +102,7 @@ def test_numbers_that_look_like_schema_ids_stop_nothing(tools):
     assert tools.warnings == ""
 
 
-def test_only_a_record_that_a_topic_with_the_same_retention_cannot_have_is_refused(tools):
+def test_a_copy_fails_unless_a_newer_record_keeps_its_expired_ones(tools):
     copy = tools.new_topic(config={"retention.ms": str(7 * DAY_MS), "segment.ms": str(7 * DAY_MS)})
 
     def lines(*ages_in_days):
@@ -105,9 +111,13 @@ def test_only_a_record_that_a_topic_with_the_same_retention_cannot_have_is_refus
 
     tools.produce_lines(copy, lines(15), code=1)
     assert "older than the retention.ms" in tools.warnings and tools.broker.records(copy) == []
-    for option in ("--force", "--new-timestamps"):
-        tools.produce_lines(copy, lines(15), option)
-        assert tools.warnings == ""
+    tools.produce_lines(copy, lines(15), "--new-timestamps")
+    assert tools.warnings == ""
+    tools.produce_lines(copy, lines(13, 8), code=1)
+    assert f"All records that were written to {copy}-0 have already expired" in tools.warnings
+    for days in (15, 8):
+        tools.produce_lines(copy, lines(days), "--force")
+        assert "warning: All records" in tools.warnings
     for ages_in_days in ((13, 8, 1), (1, 20, 1)):
         tools.produce_lines(copy, lines(*ages_in_days))
         assert tools.warnings.count("older than the retention.ms") == 1
@@ -118,3 +128,54 @@ def test_large_records_are_evidence_too(tools):
     fill_plainly(tools, topic, [{"key": key, "value": os.urandom(35_000).hex()} for key in KEYS])
     tools.run("produce", topic, "", "-Z", "-k", MOVED, code=1)
     assert "add -X partitioner=consistent_random" in tools.warnings
+
+
+def test_a_suspicion_of_another_partitioner_is_settled_by_a_larger_sample(tools):
+    topic = tools.new_topic(6)
+    busy = {crc32(key): key for key in KEYS}.values()
+    fill_plainly(tools, topic, [{"key": key, "value": "1"} for key in [*KEYS, *[*busy] * 20]])
+    tools.run("produce", topic, "2", "-k", MOVED, code=1)
+    assert "add -X partitioner=consistent_random" in tools.warnings
+
+
+def test_a_write_that_stops_halfway_says_what_it_has_written(tools):
+    tools.produce_lines(tools.new_topic(), '{"value": "a"}\n' * 3 + '{"value": \n', code=1)
+    assert "Line 4" in tools.warnings and "3 records were acknowledged, and 0 have an unknown" in tools.warnings
+
+
+@pytest.mark.parametrize("digits", [19, 20, 5000])
+def test_a_number_of_any_length_gets_a_message(tools, tmp_path, digits):
+    topic, number, file = tools.new_topic(), "9" * digits, tmp_path / "input"
+    for format in (r"%T %v\n", r"%p %v\n", "%V %v"):
+        file.write_text(f"{number} value\n")
+        tools.run("produce", topic, "-f", format, "--file", file, code=1)
+    for field in ("timestamp", "partition"):
+        tools.produce_lines(topic, f'{{"value": "a", "{field}": {number}}}', code=1)
+    tools.run("produce", topic, "a", f"-Xlinger.ms={number}", code=1)
+    tools.run("consume", topic, "-e", f"-Xfetch.min.bytes={number}", code=1)
+    file.write_text(f"readers,{topic},{number},{number}")
+    tools.run("group", "import", file, "-y", has_registry=False, code=1)
+    tools.run("group", "seek", "readers", "-t", f"{topic}:{number}", "--to", "end", has_registry=False, code=1)
+    for words in (["produce", topic, "a", "-p"], ["consume", topic, "-p"], ["topic", "trim", topic, "--before"]):
+        with pytest.raises(SystemExit, match="2"):
+            tools.run(*words, number, has_registry=False)
+
+
+def test_a_missing_topic_or_partition_is_not_called_leaderless(tools, tmp_path):
+    topic = tools.new_topic()
+    for line, cause in (("g,absent,0,0", "The topic absent does not exist"), (f"g,{topic},1,0", "partitions 0 to 0")):
+        (tmp_path / "offsets").write_text(line)
+        tools.run("group", "import", tmp_path / "offsets", "-y", has_registry=False, code=1)
+        assert cause in tools.warnings
+
+
+def test_data_that_is_certain_not_to_be_decoded_fails_a_read_with_an_end(tools, tmp_path):
+    (tmp_path / "s.avsc").write_text('"string"')
+    tools.run("produce", topic := tools.new_topic(), '"abc"', "--schema", tmp_path / "s.avsc")
+    fill_plainly(tools, topic, [{"value": tools.read_stock(topic)[0].value()[:-1]}])
+    for options in (["--decode"], ["--value-format", "int64"]):
+        assert len(tools.run("consume", topic, "-e", *options, code=1).splitlines()) == 2
+        assert f"1 value of {topic} that could not be decoded" in tools.warnings
+        for accepting in (["-e", "--allow-partial"], ["-n", 2]):
+            tools.run("consume", topic, *options, *accepting)
+            assert "Some records are not decoded" in tools.warnings

@@ -72,14 +72,15 @@ def test_the_manuals_copy_has_the_same_bytes_and_no_warning(tools, registry, for
 
 @each_format
 @pytest.mark.parametrize("has_registry", [True, False])
-def test_a_tombstone_has_the_applications_key_or_a_warning_with_the_option(tools, registry, format, has_registry):
+def test_a_tombstone_has_the_applications_key_or_a_message_with_the_option(tools, registry, format, has_registry):
     topic = tools.new_topic()
     stock = serialize_all(registry, topic, format)[0]
     fill_plainly(tools, topic, [stock])
     tombstone = ("produce", topic, "", "-Z", "-k", format.data[0].text)
-    tools.run(*tombstone, has_registry=has_registry)
+    is_proven = has_registry and f"{topic}-key" in registry.get_subjects()
+    tools.run(*tombstone, has_registry=has_registry, code=int(is_proven))
     if not format.is_plain:
-        tools.run(*tombstone, *re.search("add (--[^,]+)", tools.warnings)[1].split())
+        tools.run(*tombstone, *re.search("add (--[^,\n]+)", tools.warnings)[1].split())
     last = tools.broker.records(topic)[-1]
     assert (last.key, last.value, tools.warnings) == (stock["key"], None, "")
 
@@ -97,7 +98,7 @@ def test_a_tombstone_with_a_newer_key_schema_names_the_older_id(tools, registry)
     fill_plainly(tools, topic, [old])
     tools.run("produce", topic, "", "-Z", "-k", format.data[0].text, "--key-subject", f"{topic}-key")
     assert tools.warnings.endswith(f"also with --key-schema-id {int.from_bytes(old['key'][:5])}\n")
-    tools.run("produce", topic, "update", "-k", format.data[0].text, "--key-subject", f"{topic}-key")
+    tools.run("produce", topic, "update", "-k", format.data[0].text, "--key-subject", f"{topic}-key", "--force")
     assert " instead\n" in tools.warnings
 
 
@@ -179,5 +180,5 @@ def test_only_a_real_older_version_gives_a_warning_of_changed_branches(tools, re
     versions.append([record("Created", id="int"), record("Noted", note, id="int")])
     topic, format = tools.new_topic(), Format("avro", [datum_of(each, {"id": 1}) for each in versions])
     fill_plainly(tools, topic, serialize_all(registry, topic, format))
-    tools.produce_lines(topic, tools.run("consume", topic, "-e", "--decode", "-f", "json"), "--encode")
+    tools.produce_lines(topic, tools.run("consume", topic, "-e", "--decode", "-f", "json"), "--encode", "--force")
     assert re.findall(r"as (\w+) becomes (\w+)", tools.warnings) == [("Created", "Noted")] * has_older_version

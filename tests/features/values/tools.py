@@ -63,9 +63,9 @@ class Tools:
         (self._folder / "lines").write_text(lines)
         self.run("produce", topic, "-f", "json", "--file", self._folder / "lines", *options, code=code)
 
-    def await_markers(self, topic):
+    def await_markers(self, topic, open_count=0):
         with Client(parse_addresses(self.broker.bootstrap_servers)) as client:
-            wait_until(lambda: not open_transactions(client, [topic]), "the transactions have ended")
+            wait_until(lambda: len(open_transactions(client, [topic])) == open_count, "the transactions have ended")
 
     def page(self, address):
         return wait_until(lambda: (found := ask(self.console, address)).status == 200 and found.text, address)

@@ -18,6 +18,9 @@ class Message:
     def offset(self) -> int | None:
         return self._offset
 
+    def timestamp(self) -> tuple[int, int]:
+        return 1, 1000
+
     def key(self) -> bytes | None:
         return None
 
@@ -51,3 +54,17 @@ def test_a_record_that_ran_out_of_time_leads_to_the_doctor() -> None:
     tally = DeliveryReport()
     tally.count(KafkaError(KafkaError._MSG_TIMED_OUT, "timed out"), Message(0, None))
     assert tally.cause == "timed out; `barnabas doctor` can help to find the cause"
+
+
+def test_only_a_rejected_record_has_a_known_outcome() -> None:
+    for has_acks, expected in (
+        (True, "1 record was acknowledged, and 3 have"),
+        (False, "0 records were acknowledged, and 4 have"),
+    ):
+        tally = DeliveryReport(has_acks=has_acks)
+        tally.count(KafkaError(KafkaError.MSG_SIZE_TOO_LARGE, "too large"), Message(0, None))
+        assert tally.describe_progress(0) is None
+        tally.count(None, Message(0, 0))
+        for code in (KafkaError._MSG_TIMED_OUT, KafkaError.NOT_ENOUGH_REPLICAS_AFTER_APPEND):
+            tally.count(KafkaError(code, "failed"), Message(0, None))
+        assert tally.describe_progress(1).startswith(expected)

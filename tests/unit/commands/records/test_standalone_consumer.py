@@ -23,5 +23,5 @@ from commands.records.standalone_consumer import StandaloneConsumer
 def test_an_invalid_value_is_refused(key: str, value: str, problem: str) -> None:
     with Client([Address("127.0.0.1", 1)]) as client:
         with pytest.raises(ClientError, match=problem):
-            StandaloneConsumer(client, {key: value})
-        StandaloneConsumer(client, {}).close()
+            StandaloneConsumer(client, {key: value}, {})
+        StandaloneConsumer(client, {}, {}).close()
