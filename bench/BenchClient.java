@@ -79,6 +79,7 @@ public class BenchClient {
                                                 properties(words, 8))
                 .run(Integer.parseInt(words[7]));
             case "latency": return latency(bootstrap, words[2], Integer.parseInt(words[3]), Integer.parseInt(words[4]));
+            case "sustain": return SustainedLoad.run(bootstrap, Arrays.copyOfRange(words, 2, words.length));
             case "tool": return tool(words[2], words[3], words[4], "--bootstrap-server " + bootstrap + " " + words[5]);
             case "secure":
                 SECURITY.put(bootstrap, properties(words, 2));

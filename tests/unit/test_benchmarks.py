@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench import fairness, headline, native_broker, processes, run, starts, synced_writes, transaction_syncs
+from bench import fairness, headline, native_broker, processes, run, starts, transaction_syncs
 from bench.aged import __main__ as aged
 from bench.capacity import bytecodes, durable, produce, results
 from bench.capacity.__main__ import select_rows
@@ -25,6 +25,8 @@ from bench.pages import NOT_MEASURED, ROOT
 from bench.results import Conditions, Results
 from bench.row import Figure, Row
 from bench.rows import START
+from bench.synced_writes import manual_table
+from bench.synced_writes import page as synced_page
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.support.needs import needs
 
@@ -213,7 +215,8 @@ def test_the_pages_show_the_stored_results():
     measured.append(distance_page.section(Results(distance_page.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     measured.append(native_broker.section(Results(native_broker.DATA)))
-    measured.append(synced_writes.section(Results(synced_writes.DATA)))
+    measured.append(manual_table.section(Results(manual_table.DATA)))
+    measured.append(synced_page.section(Results(synced_page.DATA)))
     for section in *results.sections(results.load()), *measured:
         for part in section.parts():
             assert part.applied() == (ROOT / part.page).read_text(), (part.page, part.name)

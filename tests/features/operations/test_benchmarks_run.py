@@ -1,10 +1,12 @@
-"""The benchmarks of many clients, commands, first starts, long requests and releases run, at a tiny size.
+"""The benchmarks of many clients, commands, first starts, long requests, syncs and releases run, at a tiny size.
 
 No test needs a server to keep up.
 """
 
+import os
 import shutil
 import sys
+import time
 
 import pytest
 
@@ -16,7 +18,10 @@ from bench.fleet.scenarios import SCENARIOS, Plan, by_figure
 from bench.peers import prepare_checkouts
 from bench.release.parts import PARTS, Run
 from bench.results import Conditions, Results
-from tests.support.needs import needs_linux, needs_tool
+from bench.synced_writes import disks
+from bench.synced_writes.measure import AMPLIFICATION, WRITES, measure_rows
+from bench.synced_writes.rows import select_rows
+from tests.support.needs import forget_cached, needs, needs_linux, needs_tool
 
 pytestmark = [pytest.mark.long, pytest.mark.xdist_group("fleet")]
 
@@ -60,6 +65,33 @@ def test_a_part_of_the_comparison_measures_both_releases_and_the_control(tmp_pat
     for name, rounds in rows.items():
         assert list(rounds) == ["barnabas", "control", "previous"], name
         assert all(len(values) == 1 and values[0] > 0 for values in rounds.values()), (name, rounds)
+
+
+def test_a_simulated_volume_keeps_its_data_and_delays_and_counts_each_sync(tmp_path):
+    needs(disks.can_simulate_volumes(), "needs root, FUSE and loop devices")
+    folder, data = tmp_path / "disk", os.urandom(1 << 20)
+    with disks.mounted_volume(folder, disks.VOLUMES[disks.CLOUD]), (folder / "file").open("w+b", buffering=0) as file:
+        file.write(data)
+        before, began_s = disks.count_writes(folder), time.monotonic()
+        for _ in range(100):
+            os.pwrite(file.fileno(), data[:4096], 0)
+            os.fdatasync(file.fileno())
+        assert time.monotonic() - began_s >= 0.1
+        assert 100 <= disks.count_writes(folder).operations - before.operations < 200
+        forget_cached(file.fileno())
+        assert os.pread(file.fileno(), 2 << 20, 0) == data
+    assert not folder.is_mount()
+
+
+@pytest.mark.timeout(900)
+def test_each_row_of_synced_writes_has_its_figures(tmp_path):
+    needs(disks.can_simulate_volumes(), "needs root, FUSE and loop devices")
+    rows = dict(measure_rows(select_rows(["all"]), prepare_checkouts(["none"]), tmp_path, 1, 0.01))
+    by_name = {row.name: measured["barnabas"] for row, measured in rows.items()}
+    for name, found in by_name.items():
+        assert found and all(value > 0 for (value,) in found.values()), (name, found)
+    assert by_name["single"][WRITES][0] >= 1000, "each record is synced"
+    assert by_name["three-bulk-1"][AMPLIFICATION][0] >= 3, "all three volumes count"
 
 
 def test_each_long_request_succeeds_and_is_measured(tmp_path):

@@ -1,6 +1,4 @@
-"""What synced writes cost: a default `barnabas serve` beside Apache Kafka, with and without its syncs.
-
-    python -m bench.synced_writes [--rounds N] [--write]
+"""The manual's table: a default `barnabas serve` beside Apache Kafka, with and without its syncs.
 
 The three servers run at the same time, and their rounds alternate. Their data is in $TMPDIR, which must be on the disk
 that you want to measure. `--write` stores the rounds, and regenerates the table in docs/reference/performance.md.
@@ -8,6 +6,7 @@ that you want to measure. `--write` stores the rounds, and regenerates the table
 
 from __future__ import annotations
 
+import argparse
 import os
 import sys
 import tempfile
@@ -22,12 +21,11 @@ from confluent_kafka import Producer
 
 from bench.client import Client
 from bench.fairness import has_stopped_improving
-from bench.options import parse_round_options
 from bench.pages import NOT_MEASURED, PERFORMANCE, Section
 from bench.results import Conditions, Results, Rounds, describe_conditions, median_and_spread
 from bench.servers import Barnabas, Kafka, Server
 
-DATA: Final = Path(__file__).with_suffix(".json")
+DATA: Final = Path(__file__).parents[1] / "synced_writes.json"
 SECTION: Final = "synced writes"
 BARNABAS, KAFKA, SYNCED_KAFKA = COLUMNS = ("barnabas", "kafka", "synced kafka")
 PYTHON_BULK, JAVA_BULK, ONE_BY_ONE = ROWS = (
@@ -71,7 +69,7 @@ def _produce_with_java(client: Client, bootstrap: str, records: int) -> float:
     return client.do("produce", bootstrap, TOPIC, records, RECORD_BYTES, 1)["seconds"]
 
 
-def _measure(workload: Workload, records: int, servers: Mapping[str, Server], rounds: int) -> Mapping[str, Rounds]:
+def _alternate(workload: Workload, records: int, servers: Mapping[str, Server], rounds: int) -> Mapping[str, Rounds]:
     def run(server: Server) -> float:
         os.sync()  # One server's syncs must not wait for the unsynced data of another.
         return workload(server.bootstrap, records)
@@ -99,8 +97,7 @@ def section(results: Results) -> Section:
     return Section(PERFORMANCE, SECTION, "\n".join(lines), describe_conditions([conditions]))
 
 
-def main() -> int:
-    options = parse_round_options(__doc__)
+def measure(options: argparse.Namespace) -> None:
     results, conditions = Results(DATA), Conditions.now(options.rounds, options.scale)
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-") as name, ExitStack() as stack:
         directory = Path(name)
@@ -122,13 +119,8 @@ def main() -> int:
             ONE_BY_ONE: (partial(_produce_with_python, waits=True), SINGLE_RECORDS),
         }
         for row, (workload, records) in workloads.items():
-            results.put(row, conditions, _measure(workload, round(records * options.scale), servers, options.rounds))
+            results.put(row, conditions, _alternate(workload, round(records * options.scale), servers, options.rounds))
     sys.stdout.write(section(results).text + "\n")
     if options.write:
         results.save()
         section(results).write()
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
