@@ -30,11 +30,11 @@ def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list
 
 
 def ask_lag_report(client: Client, broker: int, group: str | None = None) -> Report[list[GroupLag]]:
-    return _ask(client, broker, Tag.GROUP_LAG, LagQuery(group, reads_all_kinds=True), list[GroupLag])
+    return _ask(client, broker, Tag.GROUP_LAG, LagQuery(group), list[GroupLag])
 
 
 def ask_backlog_report(client: Client, broker: int) -> Report[list[Backlog]]:
-    return _ask(client, broker, Tag.GROUP_BACKLOGS, LagQuery(reads_all_kinds=True), list[Backlog])
+    return _ask(client, broker, Tag.GROUP_BACKLOGS, LagQuery(), list[Backlog])
 
 
 def ask_unowned_report(client: Client, broker: int, group: str | None = None) -> Report[list[UnownedPartitions]]:

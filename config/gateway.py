@@ -18,7 +18,6 @@ from config.services import ALLOWED_HOSTS, APIS, CONSOLE, CONSOLE_PORTS, REGISTR
 from config.single_node import is_single_node
 
 REST_HTTPS_KEY = "gateway.rest.https.enable"
-NORMALIZE_KEYS_KEY = "gateway.rest.normalize.keys"
 _TRUST_KEY_PREFIXES = ("ssl.truststore.", "ssl.endpoint.identification.algorithm")
 
 

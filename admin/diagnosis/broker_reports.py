@@ -23,7 +23,6 @@ from protocol.errors import ErrorCode
 from protocol.extensions.group_backlog import Backlog
 from protocol.extensions.group_lag import GroupLag
 from protocol.extensions.node_status import REFUSALS, STATUSES, Selection, Status, find_status
-from protocol.extensions.refusals import ALL_KINDS_KEY
 from protocol.extensions.unowned_partitions import UnownedPartitions
 
 BACKLOGS: Final = "backlogs"
@@ -62,7 +61,7 @@ def ask_statuses(client: Client, broker: Broker) -> None:
 
 def _ask(client: Client, broker: Broker, statuses: Sequence[Status[Any]]) -> None:
     resource = Resource(BROKER, str(broker.id))
-    keys = [each.key for each in statuses] + [ALL_KINDS_KEY] * (REFUSALS in statuses)
+    keys = [each.key for each in statuses]
     try:
         read_statuses(broker, describe_configs(client, [resource], keys=keys).get(resource, ()))
     except (RefusedError, UnsupportedApiError) as error:

@@ -166,7 +166,7 @@ class LagMonitor:
 
     def _report_expired_offsets(self, group: SampledGroup) -> None:
         for topic, count in group.expiry.take_expired(self._image(), self._clock.wall_ms()).items():
-            # It has no kind of its own, because the tools of 0.9.0 expect this form.
+            # It has no kind of its own, because the tools of 0.10.0 expect this form.
             key = RefusalKey(RefusalKind.EXPIRED, name=topic, group=group.id, resource=ResourceType.GROUP)
             self._refusals.add(key, count)
 
@@ -379,7 +379,6 @@ class LagMonitor:
                 ):
                     lag.total = replace(lag.total, progress=Progress.UNKNOWN)
                 lag.unmeasured = unmeasured
-                lag.has_verdict = True
                 lag.partitions = {} if only is None else partitions
                 yield lag
 

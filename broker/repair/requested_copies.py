@@ -90,7 +90,7 @@ class RequestedCopies:
                 usable_bytes=await self._manager.executor.run(measure_space_for_copies, log.space),
                 is_tiered=log.config.is_tiered,
             )
-        return to_msgpack(msgspec.structs.replace(reply, has_backup=has_backup, stores_choices=True))
+        return to_msgpack(msgspec.structs.replace(reply, has_backup=has_backup))
 
     def _find_obstacle(self, replica: Replica | None, call: RecopyLog) -> str | None:
         if replica is None:

@@ -52,12 +52,6 @@ _UNPACKED: Final = ".barnabas-unpacked-"
 The rest of the name is the installer's process id. The installer keeps the folder open as file descriptor 9, which
 shows that the folder is still in use.
 """
-_ENVIRONMENT_ENTRY: Final = Path("installer", "__main__.py")
-"""A file in the release `venv` that starts the virtual environment's program.
-
-Installers up to 0.9.0 write the rollback script again while they go back, and make it run this file.
-"""
-_RUN_OWN_PROGRAM: Final = b'import runpy\n\nrunpy.run_module("barnabas", run_name="__main__")\n'
 
 
 class Releases:
@@ -123,10 +117,8 @@ class Releases:
         that environment.
         """
         temporary = self._clear_temporary()
-        (temporary / _ENVIRONMENT_ENTRY).parent.mkdir(parents=True)
-        write_file(temporary / _ENVIRONMENT_ENTRY, _RUN_OWN_PROGRAM, PUBLIC)
+        (temporary / "bin").mkdir(parents=True)
         (temporary / "python").symlink_to(environment)
-        (temporary / "bin").mkdir()
         write_file(temporary / "bin" / "barnabas", (environment / "bin" / "barnabas").read_bytes(), EXECUTABLE)
         write_file(temporary / RELEASE_FILE, f"{VENV}\n".encode(), PUBLIC)
         self._publish(temporary, VENV)

@@ -8,7 +8,6 @@ import os
 import shutil
 from pathlib import Path
 
-from broker.metadata.normalized_keys import has_choice
 from broker.node.formatting import METADATA_DIRECTORY
 from commands.setup.host_checks import check_empty, check_unused, find_existing_parent, read_identity
 from commands.setup.installation import make_folder, rename_durably
@@ -35,10 +34,6 @@ def check_source(source: Path) -> tuple[str, int]:
         source, identity.node_id, SourceCluster(set(metadata.voter_ids), directories, metadata.kraft_version)
     )
     return identity.cluster_id, identity.node_id
-
-
-def normalizes_keys(source: Path) -> bool:
-    return has_choice(SalvagedMetadata(DiskFiles(), str(source / METADATA_DIRECTORY)).image)
 
 
 def plan_adoption(setup: NodeSetup, source: Path) -> None:

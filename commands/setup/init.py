@@ -53,7 +53,6 @@ from commands.setup.users import (
 from commands.terminal.rows import warn
 from common.listing import some_of
 from common.paths import exists
-from config.gateway import NORMALIZE_KEYS_KEY
 from config.retention_hold import choose_first_retention
 from protocol.extensions.files import RESTORE_IN_PROGRESS
 from storage.backup.points import PointHeader
@@ -112,9 +111,7 @@ def _plan_new_cluster(installation: Installation, host: Host, options: argparse.
     key = replace(key, cluster_id=cluster_id, user_id=choose_user_id(installation, None))
     key = set_addresses(key, [node.broker_address], [node.controller_address])
     setup, _ = _plan_host(installation, node, _apply_options(installation, options, key, [key]))
-    # Release 0.9.0 does not read the cluster's choice. With this line, a rollback moves no keys.
-    choice = {NORMALIZE_KEYS_KEY: "true"} if source is None or adoption.normalizes_keys(source) else {}
-    files = _plan_files(setup, options, unfinished, WantedFiles(key_file=installation.founding_key, settings=choice))
+    files = _plan_files(setup, options, unfinished, WantedFiles(key_file=installation.founding_key))
     has_new_data = False
     if source is not None:
         adoption.plan_adoption(setup, source)

@@ -19,10 +19,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.schema import Bytes, Int16, Message, request, response
 
 ADMIN_CALLS_CLIENT_ID: Final = "__barnabas_admin"
-"""The client id for the calls of administrators (`admin/broker_calls.py`).
-
-Release 0.9.0 does not offer the API to this id, so it is never sent a call that it would log as a denied request.
-"""
+"""The client id for the calls of administrators (`admin/broker_calls.py`). Nodes offer the API to this id."""
 
 
 class BarnabasBackupRequest(Message):

@@ -33,8 +33,6 @@ class Progress(StrEnum):
 class LagQuery(msgspec.Struct, frozen=True):
     group: str | None = None
     """The group to report, with details for each partition. None requests only a summary of each group."""
-    reads_all_kinds: bool = False
-    """Must be True, or a node of 0.9.0 hides some kinds of backlogs. Later nodes ignore it."""
 
 
 class Age(msgspec.Struct, frozen=True, gc=False):
@@ -74,6 +72,4 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     """
     unmeasured: str | None = None
     """A partition in which several consecutive attempts to sample the group's lag have failed, if any."""
-    has_verdict: bool = False
-    """Always True. Only the watcher of 0.9.0 reads it, and would otherwise not resolve its alerts of stuck groups."""
     partitions: dict[str, TimeLag] = {}

@@ -333,7 +333,7 @@ START_SCRUB: Final = Status(
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
 """The DescribeConfigs keys that make the broker run an operation (a remote call), rather than just return a status.
 
-The handler has separate code for each key. These keys remain for compatibility with release 0.9.0; a new remote call
+The handler has separate code for each key. These keys remain for compatibility with release 0.10.0; a new remote call
 belongs in the private API (`backup_api.py`).
 """
 

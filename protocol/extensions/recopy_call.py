@@ -95,8 +95,6 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """
     is_tiered: bool = False
     has_backup: bool = False
-    stores_choices: bool = False
-    """Always True. Only `keep-replica` of 0.9.0 reads it, and would otherwise leave out some of its steps."""
     wrong_offsets: tuple[OffsetRange, ...] = ()
     """The offset ranges in which the records in tiered storage differ from the leader's records."""
     unchecked_offsets: tuple[OffsetRange, ...] = ()

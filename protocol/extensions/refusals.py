@@ -13,8 +13,6 @@ import msgspec
 from protocol.acls import Operation, PatternType, ResourceType
 from protocol.errors import ErrorCode
 
-ALL_KINDS_KEY: Final = "barnabas.all.kinds"
-"""A key to request together with REFUSALS_KEY. Without it, a node of 0.9.0 leaves out some kinds of refusals."""
 REFUSALS_KEY: Final = "barnabas.refusals.status"
 """The DescribeConfigs key whose value is a list of `Refusal` in JSON.
 

@@ -46,7 +46,7 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     - The holes (ranges of lost offsets) in the logs.
     - The partitions whose replicas differ (`differences`).
 
-    The two are added because the tools of 0.9.0 subtract the differences again, as `log_holes` does.
+    The two are added because the tools of 0.10.0 subtract the differences again, as `log_holes` does.
     """
     unchecked: int = 0
     """The number of replicas that the scrub pass could not read."""

@@ -13,7 +13,7 @@ from client.errors import RefusedError, UnsupportedApiError
 from client.tolerant_reader import read_report
 from common.quantities import duration_text, pluralize
 from protocol.extensions.member_refusals import explain_member_refusal, find_member_cause
-from protocol.extensions.refusals import ALL_KINDS_KEY, NAME_CHARACTERS_MAX, REFUSALS_KEY, Refusal
+from protocol.extensions.refusals import NAME_CHARACTERS_MAX, REFUSALS_KEY, Refusal
 
 NAMED_MAX: Final = 5
 
@@ -34,7 +34,7 @@ def collect_facts(client: Client, group: str, coordinator: int | None = None) ->
     """
     try:
         broker = Resource(BROKER, str(client.coordinator(group).id if coordinator is None else coordinator))
-        entries = describe_configs(client, [broker], keys=[REFUSALS_KEY, ALL_KINDS_KEY]).get(broker, ())
+        entries = describe_configs(client, [broker], keys=[REFUSALS_KEY]).get(broker, ())
         text = next((each.value for each in entries if each.name == REFUSALS_KEY), None)
         rows: list[Refusal] = read_report(msgspec.json.decode(text or "null") or [], list[Refusal]).value
     except RefusedError, UnsupportedApiError, msgspec.DecodeError:

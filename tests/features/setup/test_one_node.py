@@ -7,11 +7,15 @@ import socket
 import psutil
 import pytest
 
+from broker.metadata.normalized_keys import has_choice
+from broker.node.formatting import METADATA_DIRECTORY
 from client.addresses import Address
 from client.errors import ClientError
 from commands.setup.cluster_key import read_key
 from commands.setup.members import connect_with_key
 from commands.setup.users import can_log_in
+from fsck.metadata_salvage import SalvagedMetadata
+from storage.files import DiskFiles
 from tests.features.setup.nodes import folder_nodes, kill_services
 from tests.support.manual import blocks
 from tests.support.s3_server import ACCESS_KEY, SECRET_KEY, S3Server
@@ -43,8 +47,8 @@ def test_client_uses_only_names_with_its_prefix(first):
     assert first.rows("config", "get", "topic", "shop.orders", "flush.messages")[0]["value"] == "1"
 
 
-def test_a_new_cluster_keeps_normalizing_keys_after_a_rollback(first):
-    assert "gateway.rest.normalize.keys=true\n" in first.file.read_text()
+def test_a_new_cluster_stores_the_choice_to_normalize_keys(first):
+    assert has_choice(SalvagedMetadata(DiskFiles(), str(first.folder / "data" / METADATA_DIRECTORY)).image)
 
 
 def test_init_ends_with_what_the_user_must_know(first):

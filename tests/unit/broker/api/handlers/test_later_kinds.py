@@ -9,7 +9,7 @@ from client.broker_status import build_status_request
 from protocol.extensions.apply_status import ApplyState
 from protocol.extensions.group_backlog import Backlog, BacklogKind
 from protocol.extensions.group_lag import Progress
-from protocol.extensions.refusals import ALL_KINDS_KEY, REFUSALS_KEY, Refusal, RefusalKey, RefusalKind
+from protocol.extensions.refusals import REFUSALS_KEY, Refusal, RefusalKey, RefusalKind
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.describe_configs import DescribeConfigsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -33,7 +33,8 @@ def test_every_reader_gets_all_kinds():
             response = await client.ask(request, 4, ListGroupsResponse)
             return {each["group"]: each["kind"] for each in decode_tag(response, Tag.GROUP_BACKLOGS, list)}
 
-        assert await ask_refusals(ALL_KINDS_KEY) == await ask_refusals() == refusal_kinds
+        # The tools of 0.10.0 still send this key and this field.
+        assert await ask_refusals("barnabas.all.kinds") == await ask_refusals() == refusal_kinds
         for query in ({"reads_all_kinds": True}, {"group": None}):
             assert await ask_backlogs(query) == {each: each for each in backlog_kinds}
 
@@ -46,7 +47,7 @@ def test_every_reader_gets_all_kinds():
         Machine(1).run(work)
 
 
-def test_the_other_enums_of_reports_have_only_the_values_of_0_9_0():
+def test_the_other_enums_of_reports_have_only_the_values_of_the_previous_release():
     """Before you add a value, make sure that the previous release's tools can decode it."""
     assert set(ApplyState) == {"applied", "pending", "withheld", "failed"}
     assert set(Progress) == {"no members", "keeping up", "catching up", "unknown", "falling behind", "stuck"}
