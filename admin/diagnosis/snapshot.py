@@ -39,8 +39,7 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
 }
 """Maps each kind of broker status report to the `Broker` field that stores it.
 
-These statuses have fields of their own so that a snapshot keeps the JSON format of release 0.9.0. All newer statuses
-are stored in `Broker.statuses` instead.
+All other statuses are stored in `Broker.statuses`, where a new one belongs too.
 """
 
 

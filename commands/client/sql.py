@@ -15,7 +15,7 @@ from commands.result_rule import add_allow_partial
 from commands.schemas.locator import add_registry
 from common.packages import install_command
 
-REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=0.9"}
+REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=0.10"}
 
 
 def add(parser: argparse.ArgumentParser) -> None:
