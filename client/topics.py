@@ -7,7 +7,6 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import batched
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from client.client import CONTROLLER, Client, ClusterMetadata
@@ -430,8 +429,8 @@ def delete_many_topics(client: Client, names: Sequence[str]) -> dict[str, Refuse
         if left:
             raise errors[left[0]]
 
-    for batch in batched(names, DELETIONS_PER_REQUEST, strict=False):
-        client.retry(partial(attempt, _Sender(client), list(batch)))
+    for start in range(0, len(names), DELETIONS_PER_REQUEST):
+        client.retry(partial(attempt, _Sender(client), list(names[start : start + DELETIONS_PER_REQUEST])))
     return refused
 
 

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
-from itertools import batched
 from typing import Final
 
 import msgspec
@@ -304,7 +303,8 @@ class SnapshotCollector:
         topics = {each.name: each for each in self.snapshot.topics}
         if REMOTE_LOG_METADATA_TOPIC in topics and is_store_missing_everywhere(self.snapshot):
             resources = [Resource(TOPIC, name) for name in topics]
-            for portion in batched(resources, TOPICS_LOOKED_UP_MAX, strict=False):
+            for start in range(0, len(resources), TOPICS_LOOKED_UP_MAX):
+                portion = resources[start : start + TOPICS_LOOKED_UP_MAX]
                 for resource, entries in describe_configs(client, portion, keys=["remote.storage.enable"]).items():
                     topics[resource.name].is_tiered = any(each.value == "true" for each in entries)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import batched
 from typing import Final
 
 from admin.diagnosis.findings.weak_topics import DURABILITY_KEYS
@@ -18,8 +17,8 @@ TOPICS_PER_REQUEST: Final = 500
 def collect_topic_durability(client: Client, snapshot: Snapshot) -> None:
     if not is_generated(snapshot):
         return
-    for batch in batched(snapshot.topics, TOPICS_PER_REQUEST, strict=False):
-        topics = {Resource(TOPIC, each.name): each for each in batch}
+    for start in range(0, len(snapshot.topics), TOPICS_PER_REQUEST):
+        topics = {Resource(TOPIC, each.name): each for each in snapshot.topics[start : start + TOPICS_PER_REQUEST]}
         found = describe_configs(client, list(topics), keys=DURABILITY_KEYS, skips_deleted=True)
         for resource, entries in found.items():
             topics[resource].durability = {

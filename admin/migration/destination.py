@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
-from itertools import batched
 from typing import Final
 
 import msgspec
@@ -127,9 +126,9 @@ class Destination(Fetcher):
         """Makes one attempt at each partition's leader. The errors in the results may pass; others are raised."""
         results = dict.fromkeys(appends, CopyResult(ErrorCode.NOT_LEADER_OR_FOLLOWER, "it has no leader"))
         calls = [
-            (leader, batch)
+            (leader, tuple(partitions[start : start + APPENDS_PER_CALL]))
             for leader, partitions in self.group_by_leader(appends).items()
-            for batch in batched(partitions, APPENDS_PER_CALL, strict=False)
+            for start in range(0, len(partitions), APPENDS_PER_CALL)
         ]
         for call, some in zip(calls, self.client.map(partial(self._append_at, appends), calls), strict=True):
             results.update(zip(call[1], some, strict=True))
