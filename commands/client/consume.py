@@ -30,6 +30,7 @@ from commands.records.standalone_consumer import TIMES, StandaloneConsumer
 from commands.result_rule import ResultRule, add_allow_partial
 from commands.schemas.locator import add_registry
 from commands.terminal.rows import OutputMode, warn
+from commands.terminal.time_zone import saying_time_zone
 from common.exits import OK, SIGNALLED
 from common.quantities import INT_MAX, is_whole_number
 
@@ -79,7 +80,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "-o",
         "--offset",
-        type=parse_offset_spec,
+        type=saying_time_zone("--offset", parse_offset_spec),
         metavar="PLACE",
         help=f"where to begin: {HELP}; here -N is the last N records of each partition (default: start)",
     )
@@ -88,7 +89,11 @@ def add(parser: argparse.ArgumentParser) -> None:
         "-e", "--exit", dest="until", action="store_const", const=END, help="stop at the current end of the topics"
     )
     ends.add_argument(
-        "-u", "--until", type=parse_offset_spec, metavar="PLACE", help="end before this PLACE; @+10m is in ten minutes"
+        "-u",
+        "--until",
+        type=saying_time_zone("--until", parse_offset_spec),
+        metavar="PLACE",
+        help="end before this PLACE; @+10m is in ten minutes",
     )
     parser.add_argument(
         "--full-scan",

@@ -283,7 +283,9 @@ def _read_records(
         yield from records(options.format, source)
         return
     has_json_values = bool(encoder and encoder.value and options.key_separator is None)
-    text = as_utf8(source, options.charset, is_text=options.format is not None or has_json_values)
+    text = as_utf8(
+        source, options.charset, is_text=options.format is not None or has_json_values, rule=options.result_rule
+    )
     if options.format == CSV:
         from commands.records.csv_input import CsvReader
 

@@ -8,6 +8,8 @@ from commands.client.main import build_parser, parse_options
 from commands.client.topic_delete import parse_before
 
 COMMANDS = [
+    "consume t --offset @{}",
+    "consume t --until @{}",
     "group seek g --to @{}",
     "group replay g --since {}",
     "group replay g --until {}",

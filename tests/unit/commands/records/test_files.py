@@ -364,3 +364,8 @@ def test_a_binary_file_is_not_cut_into_lines(data, message):
 @pytest.mark.parametrize("line", [b"BZh9 is a code", b"PAR1", b"PK", b"%PDF is a format", b"Obj", b"\xff\x00\x01"])
 def test_a_line_that_only_resembles_a_signature_is_a_record(line):
     assert [each.value for each in read(line + b"\n")] == [line]
+
+
+def test_force_cuts_a_binary_file_into_lines_with_a_warning(capsys):
+    assert [each.value for each in read(b"\x1f\x8b\nb\n", "--force")] == [b"\x1f\x8b", b"b"]
+    assert "warning: The input is compressed with gzip" in capsys.readouterr().err
