@@ -16,6 +16,7 @@ DENIED: Final = frozenset(
 )
 """The error codes for a missing permission on the cluster, a topic or a group."""
 UNKNOWN_OUTCOME: Final = "The outcome is unknown, and the change may still take effect"
+NOT_TRIED: Final = "Not tried, because an earlier request has failed"
 _CHANGING_OPERATIONS: Final = ("create", "delete", "alter", "alter-configs")
 
 

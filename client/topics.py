@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from client.client import CONTROLLER, Client, ClusterMetadata
-from client.errors import RefusedError, UnreachableError, UnsupportedApiError, check
+from client.errors import NOT_TRIED, ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
@@ -410,11 +410,14 @@ def delete_topics(client: Client, names: Sequence[str]) -> None:
         raise error
 
 
-def delete_many_topics(client: Client, names: Sequence[str]) -> dict[str, RefusedError]:
-    """Deletes topics in batches, and returns the errors of the rejected ones, by topic name."""
+def delete_many_topics(client: Client, names: Sequence[str]) -> dict[str, ClientError]:
+    """Deletes topics in batches, and returns the error of each topic that is not known to be deleted, by name.
+
+    Raises ClientError if a request fails before the outcome of any topic is known.
+    """
     from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 
-    refused: dict[str, RefusedError] = {}
+    failed: dict[str, ClientError] = {}
 
     def attempt(sender: _Sender, left: list[str]) -> None:
         request = DeleteTopicsRequest(topic_names=list(left), timeout_ms=client.request_timeout_ms)
@@ -424,14 +427,21 @@ def delete_many_topics(client: Client, names: Sequence[str]) -> dict[str, Refuse
             if each.error_code
             and not (sender.has_lost_response and each.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         }
-        refused.update((name, error) for name, error in errors.items() if not error.is_retriable)
+        failed.update((name, error) for name, error in errors.items() if not error.is_retriable)
         left[:] = [name for name, error in errors.items() if error.is_retriable]
         if left:
             raise errors[left[0]]
 
     for start in range(0, len(names), DELETIONS_PER_REQUEST):
-        client.retry(partial(attempt, _Sender(client), list(names[start : start + DELETIONS_PER_REQUEST])))
-    return refused
+        end = start + DELETIONS_PER_REQUEST
+        left = list(names[start:end])
+        try:
+            client.retry(partial(attempt, _Sender(client), left))
+        except ClientError as error:
+            if left == list(names[:end]):
+                raise
+            return failed | dict.fromkeys(left, error) | dict.fromkeys(names[end:], ClientError(NOT_TRIED))
+    return failed
 
 
 def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from itertools import chain
 
 from client.client import Client
-from client.errors import ClientError, RefusedError, UnreachableError, with_remedy
+from client.errors import NOT_TRIED, ClientError, RefusedError, UnreachableError, with_remedy
 from common.escaping import escape_lines
 from common.exits import FAILED, OK
 from common.listing import some_of
@@ -65,7 +65,7 @@ class Attempts:
                 raise error
             self.fail(name, error)
         if skipped:
-            self.fail(some_of(skipped), ClientError("Not tried, because an earlier request has timed out"))
+            self.fail(some_of(skipped), ClientError(NOT_TRIED))
         return results
 
     def fail(self, what: str, error: ClientError) -> None:

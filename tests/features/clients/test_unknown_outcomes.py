@@ -81,6 +81,15 @@ def test_added_partitions_that_time_out_do_not_hide_the_changed_settings(cluster
     assert UNKNOWN_OUTCOME in errors and "the settings of grown were changed" in errors
 
 
+def test_a_deletion_of_many_topics_says_which_are_deleted(cluster, monkeypatch):
+    monkeypatch.setattr("client.topics.DELETIONS_PER_REQUEST", 1)
+    cluster.text("topic create old-a old-b old-c")
+    with losing(lambda request: is_named("DeleteTopics")(request) and request.topic_names == ["old-b"]):
+        done = cluster.run("topic delete old-a old-b old-c --yes")
+    assert done.code == 1 and "old-a" in done.out and "old-b" not in done.out
+    assert f"old-b: {UNKNOWN_OUTCOME}" in done.errors and "old-c: Not tried" in done.errors
+
+
 def test_a_creation_and_a_deletion_are_completed_by_repeating_them(cluster):
     create = f"user create ann --password-file {cluster.password}"
     with losing(is_second_password):
