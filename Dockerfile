@@ -38,7 +38,7 @@ COPY ops/docker/files /
 COPY LICENSE NOTICE /usr/share/doc/barnabas/
 RUN sh /opt/barnabas/docker/link-commands.sh
 # Metrics and health checks listen for other containers. They stay private unless the port is published.
-ENV PATH=/opt/barnabas/bin:$PATH KAFKA_METRICS_HOST=0.0.0.0 KAFKA_HOME=/opt/kafka
+ENV PATH=/opt/barnabas/bin:$PATH KAFKA_METRICS_HOST=0.0.0.0 KAFKA_HOME=/opt/kafka BARNABAS_CONTAINER=yes
 USER barnabas
 WORKDIR /var/lib/barnabas
 VOLUME /var/lib/barnabas/data

@@ -42,6 +42,8 @@ def _add_api(parser: argparse.ArgumentParser, api: ServiceSpec) -> None:
     parser.set_defaults(run=run, parser=parser, api=api)
 
 
+CONTAINER: Final = "BARNABAS_CONTAINER"
+"""The variable that the image sets for every command."""
 SERVICE_CONTAINER: Final = "BARNABAS_SERVICE_CONTAINER"
 """The variable that the image sets when it takes the place of Confluent's image for the registry or the proxy."""
 ZOOKEEPER_S: Final = 120.0
@@ -58,6 +60,7 @@ class ListenAddress(NamedTuple):
 
 
 def run(options: argparse.Namespace) -> int:
+    from credentials.outgoing import OVER_SASL
     from gateway.apis import api_of, listening_with, with_container_authentication
     from gateway.http.server import listen, serve
 
@@ -67,7 +70,8 @@ def run(options: argparse.Namespace) -> int:
         logging.getLogger(name).setLevel(logging.INFO)
     properties = properties_of(api, options, os.environ)
     bound = {listen(place.host, place.port): place.scheme for place in listen_addresses(api, properties, options)}
-    if os.environ.get(SERVICE_CONTAINER):
+    # Run as a command, a service with a SASL login asks its callers for passwords, and so lends nothing by default.
+    if os.environ.get(SERVICE_CONTAINER) or (os.environ.get(CONTAINER) and api.protocol(properties) not in OVER_SASL):
         properties = with_container_authentication(api, properties, [each.getsockname()[0] for each in bound])
     # Registries forward requests to each other over one of their listeners.
     wanted = properties.get("inter.instance.protocol") or properties.get("schema.registry.inter.instance.protocol", "")

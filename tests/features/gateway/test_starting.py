@@ -181,9 +181,12 @@ def test_containers_with_confluents_variables_are_registry_and_proxy() -> None:
         kill $node; wait $node
         env=(KAFKA_REST_BOOTSTRAP_SERVERS=localhost:9092 KAFKA_REST_CLIENT_SECURITY_PROTOCOL=SASL_PLAINTEXT)
         image /etc/confluent/docker/run || echo "refused with $?"
+        env=(KAFKA_REST_CLIENT_SECURITY_PROTOCOL=SSL KAFKA_REST_CLIENT_SSL_KEYSTORE_LOCATION=/client.pem)
+        image rest -b localhost:9092 --host 0.0.0.0 || true
         cat node.log registry.log rest.log
     """)
     assert "Kafka Server started" in said
+    assert "could use its Kafka login. Listen only on 127.0.0.1" in said
     assert "KAFKA_REST_AUTHENTICATION_METHOD=NONE to allow that" in said and "refused with 1" in said
     assert "The schema registry is at http://0.0.0.0:8081 " in said
     assert "these settings of the schema registry have no effect: mistyped\n" in said
