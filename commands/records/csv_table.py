@@ -9,7 +9,7 @@ import csv
 import re
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain, islice, pairwise, repeat, tee
+from itertools import chain, dropwhile, islice, pairwise, repeat, tee
 from typing import Final
 
 import msgspec
@@ -19,6 +19,7 @@ from client.errors import ClientError
 from commands.records.scanner import RECORD_BYTES_MAX, TruncatedInputError
 
 DELIMITERS: Final = ",;\t|"
+TITLE_ROWS_MAX: Final = 10
 LOOK_AHEAD_ROWS: Final = 1000
 _NAMED_DELIMITER: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
 """Matches a line such as `sep=;`, which Excel uses at the start of a file to declare the delimiter."""
@@ -211,11 +212,19 @@ def _find_delimiter(texts: Iterator[str], line: int) -> str:
     found = [each for each in DELIMITERS if header[each] > 1]
     if len(found) > 1:
         found = [each for each in found if next(widths[each], header[each]) == header[each]] or found
-    elif not found and (other := next((each for each in DELIMITERS[1:] if next(widths[each], 0) > 1), None)):
-        raise ClientError(f"Line {line} has one column, but the next has {other!r}: give --delimiter; {_ABOVE}")
+    elif not found and (other := next((each for each in DELIMITERS[1:] if _is_table(widths[each])), None)):
+        raise ClientError(f"Line {line} has one column, but later ones have {other!r}: give --delimiter; {_ABOVE}")
     if len(found) > 1:
         raise ClientError(f"Line {line}: the delimiter may be {' or '.join(map(repr, found))}: give --delimiter")
     return found[0] if found else ","
+
+
+def _is_table(widths: Iterator[int]) -> bool:
+    """Whether the rows below a line of one column look like a table, which may follow further title lines."""
+    if next(widths, 0) > 1:
+        return True
+    rest = list(dropwhile(lambda width: width == 1, islice(widths, TITLE_ROWS_MAX)))
+    return len(rest) > 1 and rest[0] == rest[1] > 1 and 1 not in rest
 
 
 def _widths(texts: Iterator[str], delimiter: str) -> Iterator[int]:

@@ -116,12 +116,13 @@ def test_each_guess_of_duckdb_is_reported(sql, tmp_path):
     ("data", "cause"),
     [
         (b"\xef\xbb\xbfSales 2026;;\r\nid;name;total\r\n1;Ann;9\r\n2;Bob;100\r\n", "column 2 has data, but no name"),
+        ("Sales\n2026\nid\tname\ttotal\n1\tAnn\t9\n2\tBob\t100\n".encode("utf-16"), "Line 1 has one column"),
         (b"1,Ann,9\n2,Bob,100\n", "should name the columns"),
         (b"id,name,total,note\n1,Ann,9\n2,Bob,100,x\n", "Line 2 has 3 cells"),
         (b"id,id,total\n1,1,9\n2,2,100\n", "two columns have the name"),
         (b'{"id": 1, "name": "Ann", "total": 9}\n{"id": 2, "name": "Bob", "total": 100}\n', "looks like JSON"),
     ],
-    ids=["title", "no header", "short row", "repeated name", "JSON"],
+    ids=["title", "two titles in UTF-16", "no header", "short row", "repeated name", "JSON"],
 )
 def test_a_rejected_csv_file_fails_with_its_cause_and_a_call_that_reads_it(sql, tmp_path, data, cause):
     file = tmp_path / "it's.csv"

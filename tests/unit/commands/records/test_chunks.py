@@ -42,6 +42,9 @@ class ChunkedInput(Input):
     def buffered(self):
         return super().buffered()[: self._size]
 
+    def peek_line(self, size):
+        return super().buffered()[:size]  # The real input waits for these bytes.
+
 
 LINES = {
     "": lambda rng: odd_text(rng),
