@@ -16,8 +16,7 @@ from client.errors import ClientError
 from commands.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.terminal.questions import confirm
-from commands.terminal.rows import Column, Row, show
-from common.escaping import escape
+from commands.terminal.rows import Column, Row, show, warn
 from common.exits import OK
 from protocol.acls import Permission
 
@@ -70,9 +69,7 @@ def _run_list(options: argparse.Namespace) -> int:
         found = _find_acls(client, wanted, with_wider=True)
         idle = AclChecker(client).find_problems(found)
     show(_rows(found), _COLUMNS, output_format(options))
-    sys.stdout.flush()
-    for problem in idle:
-        print(f"WARN Some of them have no effect: {escape(problem)}", file=sys.stderr)
+    warn(*(f"Some of them have no effect: {problem}" for problem in idle))
     return OK
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import secrets
-import sys
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 from typing import Final
@@ -16,6 +15,7 @@ from client.settings import Settings, settings_of
 from commands.arguments import add_cluster, bootstrap_of, target_of
 from commands.connecting.connection import client_properties
 from commands.secret_files import read_password
+from commands.terminal.rows import warn
 from config.definition import problem_with_url_path
 from credentials.outgoing import OVER_SASL, PLAINTEXT
 
@@ -93,7 +93,7 @@ def run(options: argparse.Namespace) -> int:
     if ip.is_unspecified:
         ready += f"\nIt listens on all interfaces: {Address(host, port)}"
     if not ip.is_loopback and not key:
-        print("WARN Passwords reach the console in plain HTTP: put a proxy with TLS in front of it", file=sys.stderr)
+        warn("Passwords reach the console in plain HTTP: put a proxy with TLS in front of it")
     serve([Listener(bound, app)], announcement=ready)
 
 

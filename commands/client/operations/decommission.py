@@ -31,7 +31,7 @@ from commands.client.operations.monitor import new_executor, say
 from commands.client.operations.plan_output import describe_moves, show_plan
 from commands.client.operations.vote_removal import VoteRemoval
 from commands.terminal.questions import confirm
-from commands.terminal.rows import OutputMode, note, show
+from commands.terminal.rows import OutputMode, note, show, warn
 from common.exits import OK
 from common.listing import some_of
 from common.process_layout import NODE_IDS_APART
@@ -147,7 +147,7 @@ class _Decommission:
             if fewer := [
                 name for name, move in moves.items() if count(move.after) < count(layout.brokers.keys() & move.before)
             ]:
-                say(f"WARN No other {unit} is left for {some_of(fewer)}, so two replicas will share one.")
+                warn(f"No other {unit} is left for {some_of(fewer)}, so two replicas will share one.")
         staying = {each for move in moves.values() for each in move.after}
         unknown = sorted(each for each, host in layout.hosts.items() if not host and each in staying - found.alive)
         if unknown:
@@ -158,7 +158,7 @@ class _Decommission:
         if found.running:
             say(f"{some_of(sorted(found.running))} will be planned once the running moves have ended.")
         if offline := [name for name in self._remaining(found) if layout.partitions[name].leader is None]:
-            say(f"WARN {some_of(offline)} cannot be moved without a leader.")
+            warn(f"{some_of(offline)} cannot be moved without a leader.")
         return moves
 
     def _remaining(self, found: Observation) -> list[TopicPartition]:
@@ -209,8 +209,8 @@ class _Decommission:
             if broker is None or broker.is_cordoned:
                 continue
             if not broker.is_alive:  # Only the broker itself accepts this setting.
-                say(
-                    f"WARN Broker {node} is down, so it cannot be cordoned. If it returns, it gets new partitions: run "
+                warn(
+                    f"Broker {node} is down, so it cannot be cordoned. If it returns, it gets new partitions: run "
                     "this again then."
                 )
                 continue
@@ -219,7 +219,7 @@ class _Decommission:
                 value = "*" if self._directory is None else ",".join(paths)
                 alter_configs(self._client, Resource(BROKER, str(node)), {CORDONED: value})
             except RefusedError as error:
-                say(f"WARN Broker {node} cannot be cordoned, so new topics may still be placed on it: {error}")
+                warn(f"Broker {node} cannot be cordoned, so new topics may still be placed on it: {error}")
 
     def _check_empty(self, found: Observation) -> None:
         remaining = self._remaining(found)

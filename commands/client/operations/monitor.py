@@ -17,6 +17,7 @@ from client.log_dirs import describe_log_dirs
 from client.reassignments import reassignments
 from commands.client.attempts import Attempts
 from commands.terminal.progress import is_watched, progress
+from commands.terminal.rows import warn
 from common.escaping import escape
 from common.listing import some_of
 from common.quantities import pluralize, size_text
@@ -79,8 +80,8 @@ def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
 def _report(moves: Moves, left: int, *, is_stalled: bool) -> None:
     state = f"{size_text(left)} of {pluralize(len(moves), 'partition')} left to copy"
     if is_stalled:
-        say(
-            f"WARN No progress for {REPORT_S:g} s: {state} ({some_of(sorted(moves))}). A throttle must be above the "
+        warn(
+            f"No progress for {REPORT_S:g} s: {state} ({some_of(sorted(moves))}). A throttle must be above the "
             "rate at which they are written, and the new replicas need free disk space."
         )
     elif not is_watched():

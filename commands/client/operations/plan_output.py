@@ -11,8 +11,7 @@ from admin.balance.executor import retry
 from admin.balance.layout import Layout, Load, Move, Moves, apply_moves, broker_loads, directory_loads
 from client.client import Client
 from commands.arguments import output_format
-from commands.client.operations.monitor import say
-from commands.terminal.rows import Column, OutputMode, Row, show
+from commands.terminal.rows import Column, OutputMode, Row, show, warn
 from common.listing import some_of
 from common.quantities import count_text, duration_text, pluralize, size_text
 from protocol.ids import TopicPartition
@@ -73,7 +72,7 @@ def show_plan(client: Client, layout: Layout, moves: Moves, options: argparse.Na
 
     topics = {name.topic for name, move in moves.items() if move.added}
     if not options.no_throttle and (own := retry(client, lambda: throttle.topics_with_own_lists(client, topics))):
-        say(f"WARN The throttled replicas of {some_of(sorted(own))} are already set. Only those are throttled there.")
+        warn(f"The throttled replicas of {some_of(sorted(own))} are already set. Only those are throttled there.")
 
 
 def describe_moves(moves: Moves, options: argparse.Namespace) -> str:

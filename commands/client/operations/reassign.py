@@ -29,7 +29,7 @@ from commands.client.operations.monitor import wait
 from commands.client.operations.nodes import known_brokers
 from commands.client.operations.plan_output import MOVE_COLUMNS, move_row
 from commands.terminal.questions import confirm
-from commands.terminal.rows import Column, Row, show
+from commands.terminal.rows import Column, Row, show, warn
 from common.exits import OK
 from common.interrupts import cleanup_on_interrupt
 from common.listing import some_of
@@ -122,10 +122,9 @@ def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
     )
     if held_up:
         lower = command("config", "set", "topic", names=[held_up[0], f"{MIN_ISR}=1"])
-        print(
-            f"WARN Until the copies are complete, nothing can be written with acks=all to {some_of(held_up)}: "
-            f"{MIN_ISR} is above the number of replicas in sync. Lower it before, and reset it afterwards: `{lower}`",
-            file=sys.stderr,
+        warn(
+            f"Until the copies are complete, nothing can be written with acks=all to {some_of(held_up)}: "
+            f"{MIN_ISR} is above the number of replicas in sync. Lower it before, and reset it afterwards: `{lower}`"
         )
 
 

@@ -22,6 +22,7 @@ from commands.client.attempts import Attempts
 from commands.client.operations.monitor import new_executor, say
 from commands.client.operations.plan_output import describe_moves, show_plan
 from commands.terminal.questions import confirm
+from commands.terminal.rows import warn
 from common.exits import FAILED, OK
 from common.listing import some_of
 from common.quantities import duration_text, pluralize
@@ -115,7 +116,7 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
     if found.running:
         say(f"The plan assumes that the running moves of {some_of(sorted(found.running))} succeed.")
     if found.hidden_topics:
-        say(f"WARN {pluralize(len(found.hidden_topics), 'topic')} cannot be balanced: this user lacks Describe.")
+        warn(f"{pluralize(len(found.hidden_topics), 'topic')} cannot be balanced: this user lacks Describe.")
     unrelieved = _unrelieved(after)
     for broker, each in sorted(found.layout.brokers.items()):
         for path, directory in each.directories.items():
@@ -125,15 +126,15 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
                 undo = command("config", "unset", "broker", str(broker), "cordoned.log.dirs")
                 say(f"{path} on broker {broker} is cordoned, so it is left as it is. To use it again: `{undo}`")
             elif (broker, path) in unrelieved:
-                say(
-                    f"WARN {path} on broker {broker} is full, and keeps replicas that no other disk can take now. Free "
+                warn(
+                    f"{path} on broker {broker} is full, and keeps replicas that no other disk can take now. Free "
                     "space, or add a disk or a broker."
                 )
             elif directory.is_full:
                 say(f"{path} on broker {broker} is full, so it gets no replicas and no leaders.")
             elif after.brokers[broker].directories[path].free_bytes < 0:
                 limit = f"{options.max_disk_usage:.0%}"
-                say(f"WARN {path} on broker {broker} gets no new replicas: its disk is above --max-disk-usage {limit}.")
+                warn(f"{path} on broker {broker} gets no new replicas: its disk is above --max-disk-usage {limit}.")
     topology = after.build_topology()
     if crowded := [
         name

@@ -12,9 +12,8 @@ from client.cluster import describe_quorum, unregister_broker, unregister_contro
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.topics import Partition, all_topics
 from commands.arguments import client_of, output_format
-from commands.client.operations.monitor import say
 from commands.terminal.questions import confirm
-from commands.terminal.rows import Column, show
+from commands.terminal.rows import Column, show, warn
 from common.exits import OK
 from common.listing import some_of
 from common.quantities import pluralize
@@ -50,16 +49,16 @@ def _warn_of_replicas(broker: int, held: Mapping[TopicPartition, Partition], run
     only = [name for name, each in held.items() if each.replicas == [broker]]
     offline = [name for name, each in held.items() if each.leader is None and len(each.replicas) > 1]
     if only:
-        say(
-            f"WARN Broker {broker} has the only replica of {pluralize(len(only), 'partition')}: {some_of(only)}. Their "
+        warn(
+            f"Broker {broker} has the only replica of {pluralize(len(only), 'partition')}: {some_of(only)}. Their "
             "records are lost unless it returns with its disks."
         )
     if offline:
-        say(f"WARN Broker {broker} may have the last records of {some_of(offline)}, which no other replica can lead.")
+        warn(f"Broker {broker} may have the last records of {some_of(offline)}, which no other replica can lead.")
     if rest := len(held) - len(only) - len(offline):
         has_room = all(running.difference(each.replicas) for each in held.values())
         how = f"`{command('cluster', 'decommission', str(broker))}` does" if has_room else "too few of them are running"
-        say(f"WARN Unregistering does not rebuild its {pluralize(rest, 'replica')} on other brokers: {how}.")
+        warn(f"Unregistering does not rebuild its {pluralize(rest, 'replica')} on other brokers: {how}.")
 
 
 def _warn_of_vote(client: Client, node: int) -> None:
@@ -67,7 +66,7 @@ def _warn_of_vote(client: Client, node: int) -> None:
         quorum, _ = describe_quorum(client, of_controllers=client.of_controllers)
         if any(each.replica_id == node for each in quorum.current_voters):
             remove = command("cluster", "remove-controller", str(node))
-            say(f"WARN Node {node} is still a voter. If its controller is gone too, run `{remove}`.")
+            warn(f"Node {node} is still a voter. If its controller is gone too, run `{remove}`.")
 
 
 def _unregister_controller(client: Client, controller: int, *, is_agreed: bool) -> None:

@@ -14,6 +14,7 @@ from client.client import Client
 from client.errors import ClientError
 from commands.client.operations.monitor import say
 from commands.client.operations.votes import is_generated, joins_automatically, watch_for_rejoining
+from commands.terminal.rows import warn
 from common.listing import some_of
 from common.machines import find_machines
 from common.quantities import pluralize
@@ -69,11 +70,12 @@ class VoteRemoval:
             )
             successor = choose_new_voter(machines, left, staying)
             advice = describe_new_vote(successor, layout.hosts, is_generated=is_generated(self._client))
-            text = (
-                f"WARN {text} It then tolerates no failure. To keep that tolerance, first {advice}. See 'Replacing a "
+            warn(
+                f"{text} It then tolerates no failure. To keep that tolerance, first {advice}. See 'Replacing a "
                 "machine' in run/operate.md of the manual."
             )
-        say(text)
+        else:
+            say(text)
 
     def remove(self) -> None:
         for node in self._order:

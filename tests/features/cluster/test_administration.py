@@ -80,12 +80,12 @@ def check(bootstrap: str, first_broker: str) -> None:
         assert produce(first_broker, "moved", b"x" * RECORD_BYTES) == 0
 
     growing = "cluster reassign moved --replicas 2 --dry-run"
-    assert "WARN" not in run_line(growing, bootstrap).errors
+    assert "warning:" not in run_line(growing, bootstrap).errors
     rows("config set topic moved min.insync.replicas=2")
     warned = run_line(growing, bootstrap).errors
     assert "nothing can be written with acks=all to moved" in warned
     rows(warned.split("`")[1].removeprefix("barnabas ").removesuffix(f" -b {bootstrap}"))
-    assert "WARN" not in run_line(growing, bootstrap).errors
+    assert "warning:" not in run_line(growing, bootstrap).errors
 
     (planned,) = rows("cluster reassign moved --brokers 1,2 --dry-run")
     assert planned["new_replicas"] == [2]

@@ -348,7 +348,7 @@ def test_three_to_five_to_three_brokers_under_load(tmp_path, program):
         cluster.nodes[3].stop()
         await_brokers(bootstrap, {1, 2, 5})
         for number in (3, 4):
-            assert "WARN" not in run_line(f"cluster unregister {number} -y", bootstrap).errors
+            assert "warning:" not in run_line(f"cluster unregister {number} -y", bootstrap).errors
         await_health(bootstrap)
         assert replica_counts(bootstrap) == {1: 24, 2: 24, 5: 24}
         check_racks()

@@ -37,7 +37,7 @@ def test_a_running_broker_takes_over_a_vote(nodes):
     advice = re.search(r"`sudo barnabas (join 4 .*?)`", first.run("cluster", "decommission", 3, "--dry-run").stderr)
     assert "barnabas join 4" in fourth.refuse("cluster", "add-controller", 4, "-y", "--command-config", fourth.file)
     fourth.run(*advice[1].split())
-    assert "WARN" not in first.run("cluster", "decommission", 3, "-y").stderr
+    assert "warning:" not in first.run("cluster", "decommission", 3, "-y").stderr
     kill_services(third.folder)
     kill_services(first.folder)
     second.run("topic", "create", "needs-the-quorum", "-r", 1)

@@ -36,7 +36,7 @@ def test_every_action_has_its_documented_effect() -> None:
         assert [names_of(kind, options) for kind in ("topic", "broker", "group")] == [["trimmed"], ["1"], []]
         found = problems((*TOPICS, *CONFIGS, *CLUSTER, *USERS, *QUOTAS, *ACLS), bootstrap)
         ask(bootstrap, CreateAclsRequest(creations=[FROM_A_NAME]), 3, CreateAclsResponse)
-        assert "WARN Some of them have no effect: localhost is" in run_line("acl list", bootstrap).errors
+        assert "warning: Some of them have no effect: localhost is" in run_line("acl list", bootstrap).errors
         return found
 
     async def work(life: Life) -> list[str]:
