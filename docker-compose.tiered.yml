@@ -26,7 +26,7 @@ x-image: &image
 
 services:
   s3:
-    image: ${S3_IMAGE:-versity/versitygw:v1.8.0}
+    image: ${S3_IMAGE:-versity/versitygw:v1.12.0}
     restart: unless-stopped
     logging: *logging
     # A folder in the data directory is a bucket, and a file is an object. MinIO has another layout, in which this server
