@@ -86,7 +86,7 @@ def _select_entries(entries: list[Entry], options: argparse.Namespace) -> list[E
     known = by_key.keys() | known_keys(options.kind)
     for key in options.keys:
         if key not in known:
-            raise unknown_name_error(key, known, f"setting of a {options.kind}")
+            raise unknown_name_error(key, known, f"{options.kind} setting")
     return [by_key[key] for key in options.keys if key in by_key]
 
 
@@ -124,7 +124,7 @@ def _check_keys(kind: str, keys: Iterable[str]) -> None:
     known = known_keys(kind)
     for key in keys:
         if without_listener(key) not in known:
-            raise unknown_name_error(key, known, f"setting of a {kind}")
+            raise unknown_name_error(key, known, f"{kind} setting")
 
 
 CLIENT_METRICS: Final = 16
