@@ -211,6 +211,8 @@ def _check_response(
         log = deletion.replica.log
         is_stored = log.failure is None and not directories.of(log).is_checkpoint_due
         if not is_stored and deletion.result.error_code == ErrorCode.NONE:
-            deletion.result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+            # The log of a deleted or moved partition is closed, although its disk is healthy.
+            is_gone = deletion.replica.is_stopped and directories.of(log).is_online
+            deletion.result.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER if is_gone else ErrorCode.KAFKA_STORAGE_ERROR
             deletion.result.low_watermark = NO_LOW_WATERMARK
     return response

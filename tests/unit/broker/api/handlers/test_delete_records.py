@@ -216,6 +216,21 @@ async def test_a_slow_write_is_waited_for(node: MiniNode, client: WireClient, mo
     assert outcome(await client.receive(DeleteRecordsResponse, VERSION)) == (ErrorCode.NONE, 2)
 
 
+async def test_a_topic_that_is_deleted_meanwhile_is_no_storage_error(
+    node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await fill(client, "t")
+    log, written = node.replicas.replica("t", 0).log, asyncio.get_running_loop().create_future()
+    with monkeypatch.context() as slow:
+        slow.setattr(node.replicas.checkpoints, "write", lambda *_: written)
+        deletion = asyncio.ensure_future(delete(client, "t", 3))
+        await until(lambda: log.log_start_offset == 3)
+    await node.delete_topic("t")
+    await until(lambda: log.failure is not None)
+    written.set_result(None)
+    assert await deletion == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
+
+
 async def test_a_disk_that_fails(node: MiniNode, client: WireClient) -> None:
     await fill(client, "t")
     (directory,) = node.directories.online
