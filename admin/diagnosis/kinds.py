@@ -12,7 +12,7 @@ from enum import Enum, auto
 from typing import Final
 
 from admin.diagnosis.snapshot import Outcome
-from protocol.extensions.safeguards import Reason
+from protocol.extensions.safeguards import ROUTINE_REASONS, Reason
 
 
 class Area(Enum):
@@ -176,7 +176,8 @@ def _declare_safeguard(reason: Reason) -> Kind:
         "",
         impact=impact,
         headline=headline,
-        alerts="DataSafeguardActive",
+        alerts="" if reason in ROUTINE_REASONS else "DataSafeguardActive",
+        why_no_alert="It occurs when nothing is wrong, and ends by itself." if reason in ROUTINE_REASONS else "",
     )
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from contextlib import closing, suppress
 from typing import Final
 
@@ -386,7 +387,10 @@ class BackupService:
         if found == ZERO_UUID:
             return
         context, file = self._context, self._context.known_store
-        await file.observe(found.hex(), context.replicas.retention_clock.wall_ms(), context.window_s * 1000)
+        clock = context.replicas.retention_clock
+        now_ms = clock.wall_ms() + clock.ignored_ms
+        # A replacement is dated by the wall clock, but its report must not expire while that clock is in doubt.
+        await file.observe(found.hex(), now_ms, math.inf if clock.ignored_ms else context.window_s * 1000)
         await file.remember_encryption(is_encrypted=context.store.secret is not None)
         detail = _REPLACED if file.store.former_id else None
         context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, str(context.store.location), detail)

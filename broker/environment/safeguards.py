@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Final
 
-from protocol.extensions.safeguards import Blockage, Reason, Safeguard
+from protocol.extensions.safeguards import ROUTINE_REASONS, Blockage, Reason, Safeguard
 from protocol.extensions.serialization import to_json
 
 logger = logging.getLogger(__name__)
@@ -45,7 +45,8 @@ class Safeguards:
                 logger.info("Safeguard %s has ended for %s", reason, subject)
             return
         if subject not in active:
-            logger.warning("Safeguard %s is active for %s: %s", reason, subject, detail)
+            level = logging.INFO if reason in ROUTINE_REASONS else logging.WARNING
+            logger.log(level, "Safeguard %s is active for %s: %s", reason, subject, detail)
         active[subject] = detail
 
     def replace(

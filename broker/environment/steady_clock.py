@@ -40,6 +40,10 @@ class SteadyClock:
 
         The value is 0 unless this clock is currently ignoring a jump of the system's clock.
         """
+        return self._jump_ms
+
+    @property
+    def _jump_ms(self) -> int:
         return self._latest_ms - self._trusted_ms
 
     def doubt(self) -> None:
@@ -59,9 +63,9 @@ class SteadyClock:
         if abs(offset_ms - self._latest_ms) > self._step_ms:
             self._stepped_s = now_s
         self._latest_ms = offset_ms
-        if abs(self.ignored_ms) > self._step_ms:
+        if abs(self._jump_ms) > self._step_ms:
             if now_s - self._stepped_s < self._wait_s(now_s):
-                return wall_ms - self.ignored_ms
+                return wall_ms - self._jump_ms
             self._former_ms = self._trusted_ms
             self._trusted_s = now_s
             self._is_doubted = False

@@ -46,6 +46,7 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import ConfigResourceType, MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import BrokerRegistration
+from broker.node.last_run import LastRunFile
 from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import StorageError
@@ -105,6 +106,7 @@ class RunStateFile:
         self._incarnation = incarnation
         self._replicas = replicas
         self._directories = replicas.directories
+        self._last_run = LastRunFile(self._files, self._executor, replicas.retention_clock, self._directories)
         self._is_synced = is_synced
         self._broker_epoch: int | None = None
         self._written = SyncedTopics()
@@ -125,6 +127,7 @@ class RunStateFile:
         Loading the logs removes the clean shutdown file. So this method first records the clean shutdown in the run
         state file, in case the process is killed during this start.
         """
+        await self._last_run.load()
         if clean_epoch < 0:
             await self._executor.run(self._read_previous)
             if self._previous:  # A new or restored node has no such file.
@@ -241,6 +244,7 @@ class RunStateFile:
     async def begin(self, broker_epoch: int) -> None:
         """Writes the run state file for this run, once the controller has assigned the run's broker epoch."""
         self._broker_epoch = broker_epoch
+        self._last_run.start()
         await self._executor.run(self._write, broker_epoch, self._written, False)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -311,6 +315,7 @@ class RunStateFile:
         return True
 
     def stop(self) -> None:
+        self._last_run.stop()
         self._broker_epoch = None
         if self._task is not None:
             self._task.cancel()

@@ -19,6 +19,7 @@ from fsck.repairs.directory import CHECKPOINTS
 from protocol.extensions.files import (
     DELETED_USERS,
     JOURNAL_FOLDER,
+    LAST_RUN,
     REMOVED_TOMBSTONES,
     REPAIR_ARCHIVE_PREFIX,
     RUN_STATE,
@@ -37,6 +38,7 @@ _KNOWN: Final = frozenset(
         LOCK,
         BOOTSTRAP_CHECKPOINT,
         DELETED_USERS,
+        LAST_RUN,
         REMOVED_TOMBSTONES,
         RUN_STATE,
         SCRUB_STATE,

@@ -43,6 +43,8 @@ _SAFEGUARDS: Final = {
     "copied or deleted.",
     "clock-stepped": "The clock jumped forward by over five minutes. Retention ignores the jump for an hour, so that "
     "you can correct the clock.",
+    "long-downtime": "By its clock, the node was down for over a day. In case the clock is wrong, retention ignores "
+    "that time for an hour, unless a disk is nearly full. A restart does not end that hour.",
     "segment-damaged": "No replica can fill [a hole](../fix/repair.md#a-hole-that-stays). Reads stop there.",
     "records-missing": "No replica can fill [a hole](../fix/repair.md#a-hole-that-stays). Reads stop there, unless the "
     "partition has already continued without the records.",

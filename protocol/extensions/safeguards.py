@@ -40,6 +40,7 @@ class Reason(StrEnum):
     BACKUP_STORE_REPLACED = "backup-store-replaced"
     TIERED_STORE_REPLACED = "tiered-store-replaced"
     CLOCK_STEPPED = "clock-stepped"
+    LONG_DOWNTIME = "long-downtime"
     SEGMENT_DAMAGED = "segment-damaged"
     REPLICAS_DIFFER = "replicas-differ"
     LEFTOVER_SEGMENT = "leftover-segment"
@@ -52,6 +53,10 @@ class Reason(StrEnum):
     REMOTE_SEGMENTS_MISSING = "remote-segments-missing"
     REMOTE_SEGMENTS_UNREFERENCED = "remote-segments-unreferenced"
     REMOTE_SEGMENTS_SHARED = "remote-segments-shared"
+
+
+ROUTINE_REASONS: Final = frozenset({Reason.LONG_DOWNTIME})
+"""The safeguards that occur when nothing is wrong, and end by themselves. They raise no warning and no alert."""
 
 
 class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -274,6 +274,7 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], Advice]]]] = {
     Reason.BACKUP_STORE_REPLACED: (Severity.WARNING, _return_backup_store),
     Reason.TIERED_STORE_REPLACED: (Severity.CRITICAL, _return_tiered_store),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
+    Reason.LONG_DOWNTIME: (Severity.NOTE, _correct_clock),
     Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
     Reason.REPLICAS_DIFFER: (Severity.CRITICAL, _keep_one_history),
     Reason.LEFTOVER_SEGMENT: (Severity.NOTE, _remove_leftover),

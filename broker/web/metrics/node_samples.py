@@ -34,7 +34,7 @@ from config.authorizer import CLASS, STANDARD
 from protocol.constants import EARLIEST
 from protocol.extensions.apply_status import ApplyState
 from protocol.extensions.refusals import RefusalKind
-from protocol.extensions.safeguards import Reason
+from protocol.extensions.safeguards import ROUTINE_REASONS, Reason
 from storage.directory import LogDirectories
 
 if TYPE_CHECKING:
@@ -173,7 +173,7 @@ class NodeSamples:
     def _broker_samples(self, samples: Samples) -> None:
         node = self._node
         offline = node.directories.offline
-        for reason in Reason:
+        for reason in (each for each in Reason if each not in ROUTINE_REASONS):  # Any active one raises an alert.
             samples.add("barnabas_safeguards_active", node.broker.replicas.safeguards.count(reason), reason.value)
         problems = [each.key.kind for each in node.broker.refusal_monitor.find_unsolved() if each.is_problem]
         for kind in RefusalKind:

@@ -266,6 +266,13 @@ def test_a_kept_folder_is_a_note_with_the_command_that_moves_it(reason: str) -> 
     assert found.severity is Severity.NOTE and "mv '/my data/2024-01' DESTINATION" in found.remedy
 
 
+def test_a_long_downtime_is_a_note_without_an_alert() -> None:
+    snapshot = healthy()
+    safeguard("long-downtime", "the wall clock")(snapshot)
+    (found,) = findings(snapshot)
+    assert found.severity is Severity.NOTE and not found.kind.alerts
+
+
 def test_a_healthy_cluster_has_no_findings() -> None:
     assert findings(healthy()) == []
 
