@@ -49,7 +49,7 @@ class DiskTimer:
         """
         self._longest = -math.inf, 0.0
         self._long_waits: deque[float] = deque(maxlen=SYNCS_KEPT)
-        """The latest waits of writes for their syncs, since the last short one. Only the event loop uses these."""
+        """The latest long waits of writes for their syncs, without a pause between them. Only the event loop uses these."""
         self._long_waits_since_s = self._last_wait_s = -math.inf
         self.native_sync_ages: list[Callable[[], float]] = []
         """For each pool of the C extension, a callback that returns the age in seconds of its oldest running sync.
@@ -89,19 +89,21 @@ class DiskTimer:
     def add_wait(self, now_s: float, duration_s: float) -> None:
         """Notes how long a write has waited for its sync, including its wait for other syncs."""
         started_s = now_s - duration_s
-        if duration_s < LONG_WAIT_S or started_s - self._last_wait_s > LONGEST_WINDOW_S:
+        # On an overloaded disk too, some writes come just before their turn. So a few short waits end nothing.
+        if started_s - self._last_wait_s > LONGEST_WINDOW_S:
             self._long_waits.clear()
         if duration_s >= LONG_WAIT_S:
             if not self._long_waits:
                 self._long_waits_since_s = started_s
             self._long_waits.append(duration_s)
-        self._last_wait_s = now_s
+            self._last_wait_s = now_s
 
     def _lasting_wait_s(self, now_s: float) -> float:
         is_lasting = self._last_wait_s - self._long_waits_since_s >= LONG_WAITS_FOR_S
         if not (self._long_waits and is_lasting) or now_s - self._last_wait_s > MEDIAN_WINDOW_S:
             return 0.0
-        return sorted(self._long_waits)[len(self._long_waits) // 2]
+        # A request for many partitions waits for the slowest, so the median would understate what producers see.
+        return sorted(self._long_waits)[len(self._long_waits) * 3 // 4]
 
     def _longest_s(self, now_s: float) -> float:
         ended_s, duration_s = self._longest

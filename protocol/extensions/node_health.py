@@ -47,7 +47,7 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     longest_sync_ms: float = 0
     """The duration of the longest sync that ended in the last few seconds."""
     lasting_wait_ms: int = 0
-    """How long writes typically wait for their syncs, if they have waited long for over a minute; otherwise 0."""
+    """How long the slower writes wait for their syncs, if they have waited long for over a minute; otherwise 0."""
 
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk counts as hung, because a write or sync has been pending for too long.

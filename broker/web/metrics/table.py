@@ -272,7 +272,7 @@ barnabas_log_directory_pending_io_seconds | gauge | logDirectory | Barnabas
 barnabas_log_directory_sync_seconds | gauge | logDirectory | Barnabas
     The median duration of the last 15 syncs within a minute; 0 if there were fewer than three.
 barnabas_log_directory_sync_wait_seconds | gauge | logDirectory | Barnabas
-    How long writes wait for their syncs, if that has been half a second or more for over a minute; otherwise 0.
+    How long the slower writes wait for their syncs, if that has been half a second or more for over a minute; otherwise 0.
 barnabas_peer_unreachable_seconds | gauge | peer, listener | Barnabas
     For how long this broker has failed to connect to another's listener. A listener for clients appears once it has been reached.
 barnabas_broker_impaired | gauge | | Barnabas

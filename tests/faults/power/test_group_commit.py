@@ -112,14 +112,15 @@ def test_a_node_reports_writes_that_wait_for_their_turn_for_over_a_minute(busy_s
         begin_round = flusher.Flusher._begin_round
 
         def begin_late(*arguments):
-            asyncio.get_running_loop().call_later(2, begin_round, *arguments)
+            is_lucky = cluster.loop.now % 15 < 4  # Some writes come just before their turn.
+            asyncio.get_running_loop().call_later(0.1 if is_lucky else 2, begin_round, *arguments)
 
         with patch.object(flusher.Flusher, "_begin_round", begin_late):
             while cluster.loop.now < end_s:
                 await produce(cluster, [0])
         disk = node._logs.timers[DATA].describe(busy_s)
         assert (disk.lasting_wait_ms >= 2000) == is_reported and disk.median_sync_ms < 100
-        await cluster.longest_write_s("wide", for_s=3)
+        await cluster.longest_write_s("wide", for_s=15)
         assert not node._logs.timers[DATA].describe(busy_s).lasting_wait_ms
 
     cluster.run(test)
