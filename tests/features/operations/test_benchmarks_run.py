@@ -83,7 +83,6 @@ def test_a_simulated_volume_keeps_its_data_and_delays_and_counts_each_sync(tmp_p
     assert not folder.is_mount()
 
 
-@pytest.mark.timeout(900)
 def test_each_row_of_synced_writes_has_its_figures(tmp_path):
     needs(disks.can_simulate_volumes(), "needs root, FUSE and loop devices")
     rows = dict(measure_rows(select_rows(["all"]), prepare_checkouts(["none"]), tmp_path, 1, 0.01))
