@@ -159,8 +159,9 @@ def extreme_settings(random):
         (BROKER, "1", changeable),
     ]:
         for name, key in keys.items():
-            if name.startswith("max.connection"):
-                changes = [(SET, str(2**31 - 1))]  # The smallest limit would keep the test out.
+            # A limit of 0 would keep the test out. Without a backoff, the cleaner would keep virtual time from passing.
+            if name.startswith("max.connection") or name == "log.cleaner.backoff.ms":
+                changes = [(SET, str(2**31 - 1))]
             elif key.type is Type.LIST:
                 # Each is short enough, and both together have few enough characters, but too many bytes.
                 changes = [(APPEND, f"RULE:[1:$1]({letter * 8000})") for letter in "課部"]
@@ -221,9 +222,9 @@ def test_no_field_of_any_request_stops_a_node(listener, seed):
     random, machine, accepted = Random(seed), Machine(seed, PROPERTIES), Counter()
 
     async def send_all(life):
-        apis = list(served_on(listener).values())
-        random.shuffle(apis)
         is_broker = listener is ListenerKind.BROKER
+        apis = list(served_on(listener).values()) * (1 if is_broker else 2)  # Only the controller's faults are fatal.
+        random.shuffle(apis)
         port = life.port if is_broker else CONTROLLER_PORT
         for api in apis:
             values = await prepare(life)  # A request may have deleted the topic.
