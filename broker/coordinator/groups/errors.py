@@ -32,6 +32,19 @@ def operation_error(error: ErrorCode) -> ErrorCode:
     return ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if error == ErrorCode.NETWORK_EXCEPTION else append_error(error)
 
 
+def offset_write_error(error: ErrorCode) -> ErrorCode:
+    """Returns the error of an offset commit. Its offsets are one batch, which may be too large for the log."""
+    if error in (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE):
+        return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
+    return operation_error(error)
+
+
+def sync_error(error: ErrorCode) -> ErrorCode:
+    # Java's consumer throws an exception if SyncGroup reports a loading coordinator. This error makes it rejoin.
+    is_loading = error == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    return ErrorCode.REBALANCE_IN_PROGRESS if is_loading else operation_error(error)
+
+
 def fetch_error(error: ErrorCode) -> ErrorCode:
     return _FETCH_ERRORS.get(error) or operation_error(error)
 

@@ -124,7 +124,8 @@ class ClassicMember:
     def described(self, protocol_name: str | None) -> DescribeGroupsResponse.DescribedGroupMember:
         """Returns the member's entry for DescribeGroups, with its metadata for `protocol_name`.
 
-        If the group has not chosen a protocol yet (None), the entry has no metadata.
+        Pass None while the group rebalances. The entry then has neither metadata nor an assignment, because the member
+        may have given up its partitions.
         """
         return DescribeGroupsResponse.DescribedGroupMember(
             member_id=self.member_id,
@@ -132,7 +133,7 @@ class ClassicMember:
             client_id=self.client_id,
             client_host=self.client_host,
             member_metadata=b"" if protocol_name is None else self.metadata(protocol_name) or b"",
-            member_assignment=self.assignment,
+            member_assignment=NO_ASSIGNMENT if protocol_name is None else self.assignment,
         )
 
 

@@ -79,8 +79,7 @@ class Membership:
             return self._join_new_group(client, request, reply, now_ms, [] if present is None else present.deletion())
         sender = group.find_sender(member_id, request.group_instance_id)
         if not self._has_capacity_for(group, sender):
-            group.remove(member_id)
-            return _refuse_join(reply, UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
+            return self._refuse_surplus(group, member_id, reply, now_ms)
         if not _is_compatible(group, sender, request):
             return _refuse_join(reply, member_id, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         if member_id == UNKNOWN_MEMBER_ID:
@@ -134,6 +133,15 @@ class Membership:
             is_waiting = member is not None and member.awaiting_join is not None
             return is_waiting or group.awaiting_join_count < size_max
         return member is not None or len(group.members) < size_max
+
+    def _refuse_surplus(
+        self, group: ClassicGroup, member_id: str, reply: JoinReply, now_ms: int
+    ) -> CoordinatorResult[None]:
+        """Rejects a member for which the group has no room. The others may have been waiting only for this one."""
+        group.remove(member_id)
+        self._rebalances.end_session(group, member_id)
+        _refuse_join(reply, UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
+        return self._rebalances.maybe_complete_join(group, now_ms)
 
     def _join_new_member(
         self, group: ClassicGroup, client: ClientInfo, request: JoinGroupRequest, reply: JoinReply, now_ms: int
@@ -366,7 +374,7 @@ class Membership:
             if group.state is not GroupState.COMPLETING_REBALANCE or group.generation_id != generation_id:
                 return  # The next rebalance has begun.
             if error:
-                self._rebalances.reset_assignments(group, append_error(error))
+                self._rebalances.fail_syncs(group, append_error(error))
                 reason = f"the assignment could not be recorded ({error.name})"
                 self._rebalances.prepare_or_complete_join(group, reason, now_ms)
             else:

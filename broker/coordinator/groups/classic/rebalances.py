@@ -154,7 +154,7 @@ class ClassicRebalancer:
 
     def prepare_rebalance(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         if group.state is GroupState.COMPLETING_REBALANCE:
-            self.reset_assignments(group, ErrorCode.REBALANCE_IN_PROGRESS)
+            self.fail_syncs(group, ErrorCode.REBALANCE_IN_PROGRESS)
         self._end_sync_phase(group)
         is_initial = group.is_empty
         group.transition_to(GroupState.PREPARING_REBALANCE, now_ms)
@@ -306,10 +306,13 @@ class ClassicRebalancer:
         group.generation_ms = now_ms
         self._counters.completed_rebalances += 1
 
-    def reset_assignments(self, group: ClassicGroup, error: ErrorCode) -> None:
+    def fail_syncs(self, group: ClassicGroup, error: ErrorCode) -> None:
+        """Answers the waiting SyncGroup requests with an error.
+
+        The members keep their last assignments. Cooperative members still read those partitions, and an upgrade to the
+        consumer protocol must not give them to others.
+        """
         assert group.state is GroupState.COMPLETING_REBALANCE
-        for member in group.members.values():
-            member.assignment = NO_ASSIGNMENT
         self._respond_to_syncs(group, error)
 
     def _respond_to_syncs(self, group: ClassicGroup, error: ErrorCode) -> None:
@@ -318,7 +321,7 @@ class ClassicRebalancer:
                 error_code=error,
                 protocol_type=None if error else group.protocol_type,
                 protocol_name=None if error else group.protocol_name,
-                assignment=member.assignment,
+                assignment=NO_ASSIGNMENT if error else member.assignment,
             )
             if group.respond_to_sync(member, response):
                 # The member's session could not end while it waited for the response. From here on it has to send

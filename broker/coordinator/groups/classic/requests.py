@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.coordinator.groups.errors import operation_error
+from broker.coordinator.groups.errors import operation_error, sync_error
 from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
@@ -59,7 +59,7 @@ class ClassicRequests:
 
         def fail(error: ErrorCode, _: None) -> None:
             if self._refusals.note_fencing(request, error):
-                deferred.give(SyncGroupResponse(error_code=operation_error(error)))
+                deferred.give(SyncGroupResponse(error_code=sync_error(error)))
 
         self._shards.runtime.perform(
             self._shards.partition_for(request.group_id),

@@ -166,7 +166,8 @@ async def test_commit_that_is_lost_with_leadership_never_succeeds() -> None:
         (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_COORDINATOR),
         (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.NOT_COORDINATOR),
         (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.COORDINATOR_NOT_AVAILABLE),
-        (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.UNKNOWN_SERVER_ERROR),
+        (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.INVALID_COMMIT_OFFSET_SIZE),
+        (ErrorCode.RECORD_LIST_TOO_LARGE, ErrorCode.INVALID_COMMIT_OFFSET_SIZE),
         (ErrorCode.NETWORK_EXCEPTION, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS),
         (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.INVALID_PRODUCER_EPOCH),
     ],
@@ -194,6 +195,7 @@ async def test_answers_before_and_while_the_shard_loads() -> None:
     bench.time.pass_ms(LOAD_WAIT_MAX_S * 1000)
     loading = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert bench.commit_error({T0: 1}) == loading
+    assert now(bench.sync("member", 1)).error_code == ErrorCode.REBALANCE_IN_PROGRESS
     assert now(bench.fetch()).error_code == loading
     assert now(bench.delete_offsets({"t": [0]})).error_code == loading
     assert bench.delete(GROUP) == {GROUP: loading}
@@ -340,6 +342,7 @@ async def test_describing_groups() -> None:
     (group,) = now(bench.describe(GROUP))
     assert (group.group_state, group.protocol_data) == ("PreparingRebalance", "")
     assert [member.member_metadata for member in group.members] == [b"", b""]
+    assert [member.member_assignment for member in group.members] == [b"", b""]
 
 
 async def test_describing_unknown_groups() -> None:

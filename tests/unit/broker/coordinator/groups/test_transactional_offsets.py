@@ -359,6 +359,13 @@ async def test_errors_of_verification(error: str, told: str) -> None:
     assert not bench.shard.store.pending
 
 
+async def test_a_commit_that_is_too_large_for_the_log_says_so() -> None:
+    bench = await started()
+    bench.log.fail_with = ErrorCode.MESSAGE_TOO_LARGE
+    answer = ask(bench, request_of({T0: 5}), FixedVerifier())
+    assert code_of(now(answer)) == ErrorCode.INVALID_COMMIT_OFFSET_SIZE
+
+
 async def test_log_may_refuse_a_verified_commit() -> None:
     bench = await started()
     bench.log.fail_with = ErrorCode.INVALID_TXN_STATE

@@ -215,8 +215,7 @@ async def test_group_that_has_become_too_large_loses_the_last_to_rejoin() -> Non
     refused = now(smaller.join(ids[2]))
     assert refused.error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
     assert ids[2] not in smaller.group().members
-    smaller.time.pass_ms(REBALANCE_MS)
-    assert [now(answer).error_code for answer in answers] == [0, 0]
+    assert [now(answer).error_code for answer in answers] == [0, 0], "nobody is left to wait for"
 
 
 # ---- waiting for other members

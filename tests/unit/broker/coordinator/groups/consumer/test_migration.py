@@ -308,3 +308,15 @@ async def test_the_join_deadline_of_a_consumer_group_ends_with_its_downgrade() -
     Member(bench, "third", "t", "u").heartbeat()
     bench.time.pass_ms(2_000)
     assert bench.heartbeat(old.member_id, old.generation_id) == ErrorCode.REBALANCE_IN_PROGRESS
+
+
+async def test_an_upgrade_after_an_interrupted_rebalance_leaves_partitions_with_their_owner() -> None:
+    bench = await started()
+    old = ClassicConsumer(bench, "t", is_cooperative=True)
+    go_on(bench, [old])
+    protocols = bench.group().members[old.member_id].protocols
+    assert now(bench.join(old.member_id, protocols=protocols)).error_code == ErrorCode.NONE
+    bench.join_known(protocols=protocols)  # Before the leader has sent its assignment.
+    new = Member(bench, "a", "t")
+    assert new.heartbeat() == ErrorCode.NONE
+    assert (old.count, new.count) == (3, 0)
