@@ -203,7 +203,7 @@ class MemberRefusals:
                 if applicant.type == _name_type(group) == CONSUMER_PROTOCOL_TYPE:
                     return MemberCause.UPGRADE_REFUSED, message
                 return MemberCause.OTHER_GROUP_TYPE, _name_type(group)
-            case ErrorCode.INVALID_REQUEST if message == TOPOLOGY_UPDATE_MESSAGE:
+            case _ if message == TOPOLOGY_UPDATE_MESSAGE:
                 return MemberCause.TOPOLOGY_CHANGED, ""
             case ErrorCode.INVALID_REQUEST if not applicant.is_new:
                 return None  # The member has joined with its settings, so they are not the cause.

@@ -80,7 +80,7 @@ def _member(group: StreamsGroup, member: StreamsMember) -> Response.Member:
         client_tags=[Response.KeyValue(key=key, value=value) for key, value in member.tags.items()],
         task_offsets=_offsets(offsets.reached),
         task_end_offsets=_offsets(offsets.ends),
-        assignment=_assignment(member.assigned),
+        assignment=_assignment(member.assigned.union(member.revoking)),
         target_assignment=_assignment(group.target.get(member.member_id, NO_TASKS)),
     )
 

@@ -246,7 +246,9 @@ def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord
         new.append(records.topology_record(group.group_id, sent.value))
         return sent
     if sent.epoch >= group.topology.epoch and not sent.is_same(group.topology):
-        raise ApiError(ErrorCode.INVALID_REQUEST, TOPOLOGY_UPDATE_MESSAGE)
+        is_newer = sent.epoch > group.topology.epoch
+        code = ErrorCode.INVALID_REQUEST if is_newer else ErrorCode.STREAMS_INVALID_TOPOLOGY_EPOCH
+        raise ApiError(code, TOPOLOGY_UPDATE_MESSAGE)
     return group.topology
 
 

@@ -73,7 +73,9 @@ def _roles(request: Request) -> dict[str, list[Request.TaskIds] | None]:
 
 def update_member(member: StreamsMember, client: ClientInfo, request: Request) -> StreamsMember:
     """Returns a copy of the member with the heartbeat's metadata applied. Most heartbeats have no metadata."""
-    endpoint = None if request.member_epoch == JOINING_EPOCH else member.endpoint
+    if request.member_epoch == JOINING_EPOCH:
+        member = replace(member, endpoint=None, rack_id=None)  # A join has all metadata, so null means "none".
+    endpoint = member.endpoint
     if request.user_endpoint is not None:
         endpoint = Endpoint(request.user_endpoint.host, request.user_endpoint.port)
     timeout_ms, tags = request.rebalance_timeout_ms, request.client_tags

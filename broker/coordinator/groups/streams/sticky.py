@@ -64,6 +64,9 @@ class _Thread:
         self.standby: list[Task] = []
         self.count = 0
 
+    def can_take(self, task: Task, share: _Quota) -> bool:
+        return self.count < share.limit and task not in self.process.tasks
+
 
 class _Quota:
     """The maximum number of tasks that a member may keep.
@@ -116,7 +119,7 @@ class _Plan:
     def place_active(self, tasks: list[Task]) -> None:
         share = self._active_share
         left = [task for task in tasks if not self._offer(self._runners.get(task), task, share)]
-        left = [task for task in left if not self._offer(self._best_state_holder(task), task, share)]
+        left = [task for task in left if not self._offer(self._best_state_holder(task, share), task, share)]
         self._spread(sorted(left), share)
 
     def place_standby(self, tasks: list[Task], replicas: int) -> None:
@@ -124,15 +127,16 @@ class _Plan:
         left: list[Task] = []
         for task in tasks:
             for _ in range(min(replicas, len(self._processes) - 1)):
-                runner = self._runners.get(task)
-                if not (self._offer(runner, task, share) or self._offer(self._best_state_holder(task), task, share)):
+                if self._offer(self._runners.get(task), task, share):
+                    continue
+                if not self._offer(self._best_state_holder(task, share), task, share):
                     left.append(task)
         self._spread(sorted(left, reverse=True), share)
 
-    def _best_state_holder(self, task: Task) -> _Thread | None:
+    def _best_state_holder(self, task: Task, share: _Quota) -> _Thread | None:
         """Chooses a member for a task, among the members that have a copy of the task's state.
 
-        Members whose process already has the task are skipped. The result is None if no member remains.
+        Members that cannot take the task are skipped. The result is None if no member remains.
 
         The candidates are tried in the order of `_state_holders`, best copy first. A later candidate wins over the best
         one so far only if both of these hold:
@@ -142,14 +146,14 @@ class _Plan:
         """
         best = None
         for each in self._state_holders.get(task, ()):
-            if task not in each.process.tasks and (
+            if each.can_take(task, share) and (
                 best is None or (each.process.load < best.process.load and each.count < best.count)
             ):
                 best = each
         return best
 
     def _offer(self, thread: _Thread | None, task: Task, share: _Quota) -> bool:
-        if thread is None or thread.count >= share.limit or task in thread.process.tasks:
+        if thread is None or not thread.can_take(task, share):
             return False
         self._give(thread, task, share)
         return True

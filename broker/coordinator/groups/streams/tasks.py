@@ -43,6 +43,9 @@ class Tasks(NamedTuple):
     def in_any_role(self) -> frozenset[Task]:
         return self.active | self.standby | self.warmup
 
+    def union(self, other: Tasks) -> Tasks:
+        return Tasks(self.active | other.active, self.standby | other.standby, self.warmup | other.warmup)
+
     def is_within(self, other: Tasks) -> bool:
         return all(mine <= theirs for mine, theirs in zip(self, other, strict=True))
 

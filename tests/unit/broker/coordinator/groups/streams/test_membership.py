@@ -179,9 +179,9 @@ async def test_a_member_survives_a_source_topic_that_shrinks() -> None:
 async def test_the_topology_stays_that_of_the_first_member() -> None:
     bench = await started()
     Member(bench, "a", topology(subtopology("0", "t"), epoch=1)).heartbeat()
-    for epoch in (1, 2):
+    for epoch, error in ((1, ErrorCode.STREAMS_INVALID_TOPOLOGY_EPOCH), (2, ErrorCode.INVALID_REQUEST)):
         other = Member(bench, "b", topology(subtopology("0", "u"), epoch=epoch))
-        assert other.heartbeat() == ErrorCode.INVALID_REQUEST
+        assert other.heartbeat() == error
     older = Member(bench, "b", topology(subtopology("0", "u")))
     assert older.heartbeat() == ErrorCode.NONE
     assert StatusCode.STALE_TOPOLOGY in older.statuses
@@ -320,3 +320,24 @@ async def test_an_invalid_request_is_refused(is_joining: bool, fields: dict[str,
     assert response.error_code == ErrorCode.INVALID_REQUEST
     assert words in (response.error_message or "")
     assert bench.hard_state_of_log() == before
+
+
+async def test_a_static_member_that_returns_without_a_rack_has_none() -> None:
+    bench = await started()
+    first = Member(bench, "a", instance_id="i", rack_id="north")
+    settle(bench, [first])
+    assert [each.rack_id for each in described(bench).members] == ["north"]
+    first.leave(for_good=False)
+    assert Member(bench, "b", instance_id="i").heartbeat() == ErrorCode.NONE
+    assert [each.rack_id for each in described(bench).members] == [None]
+
+
+async def test_a_member_is_described_with_the_tasks_that_it_has_yet_to_give_up() -> None:
+    bench = await started()
+    first = Member(bench, "a")
+    settle(bench, [first])
+    Member(bench, "b").heartbeat()
+    first.heartbeat(is_slow=True)
+    assert first.assigned.active < first.held.active
+    (tasks,) = described(bench).members[0].assignment.active_tasks
+    assert tasks.partitions == [0, 1, 2]

@@ -55,3 +55,15 @@ def test_the_tasks_of_a_lost_process_go_to_their_standby_copies() -> None:
     after = assign(members_of(list("pq"), before), {}, {"0": 3}, "0", 1)
     assert sum(len(tasks.active) for tasks in after.values()) == 3
     assert all(tasks.active <= before[member_id].in_any_role for member_id, tasks in after.items())
+
+
+def test_a_task_goes_to_a_member_with_its_state_although_another_such_member_is_full() -> None:
+    first, orphan, spare, last = (("0", number) for number in range(4))
+    before = {
+        "m0": Tasks(active=frozenset({first}), standby=frozenset({orphan})),
+        "m2": Tasks(standby=frozenset({orphan})),
+        "m3": Tasks(active=frozenset({last})),
+    }
+    members = members_of(["p", "p", "q", "q"], before)
+    target = assign(members, {}, {"0": 4}, "0", 0)
+    assert [target[each.member_id].active for each in members] == [{first}, {spare}, {orphan}, {last}]
