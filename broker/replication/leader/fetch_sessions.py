@@ -18,7 +18,7 @@ only one thread uses the cache, so there are no shards.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import Clock, Random
@@ -48,6 +48,9 @@ would search the cache again. During the pause, the broker refuses the new sessi
 apply to followers, or to a session with more partitions than the one that was refused.
 """
 EPOCH_MAX: Final = 2**31 - 1
+SPARE_PARTITIONS: Final = 1000
+"""How many more partitions a session may have than the broker hosts. A client may name any partition, so without this
+limit it could fill the broker's memory."""
 TOPIC_ID_VERSION: Final = 13
 
 
@@ -179,7 +182,9 @@ class IncrementalContext(FetchContext):
 
 
 class FetchSessions:
-    def __init__(self, clock: Clock, random: Random, slots_max: int) -> None:
+    def __init__(self, clock: Clock, random: Random, slots_max: int, count_hosted: Callable[[], int]) -> None:
+        """Creates an empty cache. `count_hosted` returns the number of partitions on this broker."""
+        self._count_hosted = count_hosted
         self._clock = clock
         self._random = random
         self._slots_max = slots_max
@@ -224,6 +229,9 @@ class FetchSessions:
         if session.update(request, name_of) and not session.partitions:
             self._end(session)
             return FetchContext(_requested_partitions(request, name_of, uses_topic_ids=uses_topic_ids).values())
+        if len(session.partitions) > SPARE_PARTITIONS and self._is_too_large(session.partitions):
+            self._end(session)
+            return FetchContext((), ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
         self.advance(session)
         session.resolve_names(name_of)
         return IncrementalContext(session, session.epoch)
@@ -272,8 +280,10 @@ class FetchSessions:
 
     def create(self, partitions: Partitions, *, is_privileged: bool, uses_topic_ids: bool) -> int:
         """Creates a fetch session after a full fetch, with the partitions from the fetch response. Returns the session
-        id, or NO_SESSION if the session cache is full.
+        id, or NO_SESSION if the session cache is full or the session would be too large.
         """
+        if self._is_too_large(partitions):
+            return NO_SESSION
         now_s = self._clock.monotonic()
         if not is_privileged and self.refuses(len(partitions)):
             return NO_SESSION
@@ -290,6 +300,9 @@ class FetchSessions:
             uses_topic_ids=uses_topic_ids,
         )
         return session_id
+
+    def _is_too_large(self, partitions: Partitions) -> bool:
+        return len(partitions) > self._count_hosted() + SPARE_PARTITIONS
 
     def _new_id(self) -> int:
         while True:

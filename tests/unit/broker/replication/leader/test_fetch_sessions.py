@@ -7,6 +7,7 @@ import pytest
 from broker.replication.leader.fetch_sessions import (
     EPOCH_MAX,
     EVICTION_S,
+    SPARE_PARTITIONS,
     FetchContext,
     FetchSessions,
     next_epoch,
@@ -20,6 +21,9 @@ from tests.support.clock import ManualClock
 VERSION_WITH_NAMES = 12
 VERSION_WITH_IDS = 13
 ID = Uuid(b"i" * 16)
+
+
+HOSTED = 50
 
 
 class CountingRandom:
@@ -39,7 +43,7 @@ class CountingRandom:
 
 def sessions(slots: int = 10) -> tuple[FetchSessions, ManualClock]:
     clock = ManualClock()
-    return FetchSessions(clock, CountingRandom(), slots), clock
+    return FetchSessions(clock, CountingRandom(), slots, lambda: HOSTED), clock
 
 
 def request(
@@ -251,3 +255,18 @@ def test_the_number_of_partitions() -> None:
     start(made, {("a", 0): 0})
     assert made.partition_count == 3
     assert bytes(16) == ZERO_UUID
+
+
+def test_a_session_cannot_grow_far_beyond_the_partitions_of_the_broker() -> None:
+    made, _ = sessions()
+    most = {("t", number): 0 for number in range(HOSTED + SPARE_PARTITIONS)}
+    another = {("u", 0): 0}
+    first = open_session(made, request(partitions=most))
+    _, session_id, _ = first.finish(answers(first))
+    assert open_session(made, request(session_id, 1)).error == ErrorCode.NONE
+    assert open_session(made, request(session_id, 2, another)).error == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+
+    full = open_session(made, request(partitions=most | another))
+    error, session_id, responses = full.finish(answers(full))
+    assert (error, session_id, len(responses)) == (ErrorCode.NONE, 0, len(most) + 1)
+    assert len(made) == 0
