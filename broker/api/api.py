@@ -160,7 +160,12 @@ TABLE: Final = (
         on_controller=RAFT,
         cancel_on_disconnect=True,
     ),
-    Api(apis.LIST_OFFSETS, at_brokers(requires(each=_DESCRIBE_TOPIC))),
+    Api(
+        apis.LIST_OFFSETS,
+        at_brokers(
+            requires(each=[*_DESCRIBE_TOPIC, of_cluster(Operation.CLUSTER_ACTION), of_cluster(Operation.DESCRIBE)])
+        ),
+    ),
     Api(
         apis.METADATA,
         at_brokers(

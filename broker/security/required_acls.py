@@ -12,8 +12,7 @@ A broker's own principal must be allowed these operations:
 
 - `cluster-action`, for requests to other brokers.
 - `create`, for the internal topics.
-- `describe`, to look up offsets. The broker looks up offsets to compute the lag of groups. It also does so when one of
-  its replicas is behind the leader's log start offset.
+- `describe`, to look up offsets for the lag of groups.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """

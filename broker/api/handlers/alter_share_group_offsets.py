@@ -56,7 +56,9 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
         (describe_move("set-share-offsets", request.group_id, name, moved[name], old[name]) for name in moved),
     )
     topics = {
-        name: Topic(topic_name=name, topic_id=by_name[name].id if name in by_name else ZERO_UUID)
+        name: Topic(
+            topic_name=name, topic_id=by_name[name].id if name in by_name and name not in refused else ZERO_UUID
+        )
         for name in map(attrgetter("topic_name"), request.topics)
     }
     for partition in requested:

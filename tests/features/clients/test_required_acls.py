@@ -17,7 +17,8 @@ from config.authorizer import STANDARD
 from protocol.acls import Operation, ResourceType
 from protocol.apis import APIS
 from protocol.errors import ErrorCode
-from tests.kafka.conformance.acls.acl_cases import VISITS, acl, of_administrator
+from protocol.ids import ZERO_UUID
+from tests.kafka.conformance.acls.acl_cases import VISITS, Grant, acl, of_administrator
 from tests.kafka.conformance.acls.clients import HostClient, grant
 from tests.kafka.conformance.brokers import PROPERTIES, warm_up
 from tests.kafka.conformance.cases import versions_of
@@ -102,3 +103,36 @@ def test_an_unauthorized_broker_config_change_reveals_nothing(tmp_path: Path) ->
                 (answer,) = guest.quietly(api, resources=resources)["responses"]
                 assert answer["error_code"] == ErrorCode.CLUSTER_AUTHORIZATION_FAILED, (api, values)
         guest.close()
+
+
+def test_offsets_of_replicas_and_topic_ids_are_hidden_without_their_acls(tmp_path: Path) -> None:
+    topic, cluster = Grant(Operation.DESCRIBE, ResourceType.TOPIC), Grant(Operation.DESCRIBE, ResourceType.CLUSTER)
+    consumer, follower, debugger = -1, 2, -2
+    served = {
+        (topic, Grant(Operation.READ, ResourceType.GROUP)): [consumer],
+        (cluster,): [],
+        (topic, cluster): [consumer, debugger],
+        (Grant(Operation.CLUSTER_ACTION, ResourceType.CLUSTER),): [follower, debugger],
+    }
+    with running_node(tmp_path / "node", PROPERTIES | SETTINGS) as node:
+        warm_up(node.port)
+        admin = Client(node.port, "acls")
+        name, _ = admin.create("t")
+        grant(admin, of_administrator())
+        topics = [{"name": name, "partitions": [{"partition_index": 0, "timestamp": -1}]}]
+        for number, (grants, replica_ids) in enumerate(served.items(), 1):
+            grant(admin, [acl(f"127.1.0.{number}", each) for each in grants])
+            guest = HostClient(node.port, f"127.1.0.{number}")
+            for replica_id in (consumer, follower, debugger):
+                (result,) = guest.quietly("ListOffsets", replica_id=replica_id, topics=topics)["topics"]
+                expected = ErrorCode.NONE if replica_id in replica_ids else ErrorCode.TOPIC_AUTHORIZATION_FAILED
+                assert result["partitions"][0]["error_code"] == expected, (grants, replica_id)
+            guest.close()
+        admin.close()
+
+        guest = HostClient(node.port, "127.1.0.1")
+        starts = [{"topic_name": name, "partitions": [{"partition_index": 0, "start_offset": 0}]}]
+        (result,) = guest.quietly("AlterShareGroupOffsets", group_id="g", topics=starts)["responses"]
+        guest.close()
+        assert result["partitions"][0]["error_code"] == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        assert result["topic_id"] == ZERO_UUID
