@@ -1,13 +1,14 @@
 """`kafka-streams-groups`: list, describe and delete streams groups, and change their offsets.
 
-Like Kafka's tool, it cannot describe a stopped application or set offsets that do not exist yet; `barnabas group` does
-both. It deletes an internal topic only if the topic's name follows Kafka Streams' naming scheme.
+Like the tool of Kafka 4.4, it cannot set offsets that do not exist yet; `barnabas group` can. It deletes an internal
+topic only if the topic's name follows Kafka Streams' naming scheme.
 
 Counterpart: StreamsGroupCommand.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from itertools import groupby
 from typing import Final
@@ -90,18 +91,19 @@ def _reset(client: Client, options: ParsedOptions) -> None:
 
 def _describe(client: Client, name: str, options: ParsedOptions) -> list[str]:
     group, is_verbose = TOOL.described(client, name), options.has("verbose")
+    if group.state == EMPTY:
+        print(f"\nStreams group '{escape(group.id)}' has no active members.", file=sys.stderr)
     if options.has("state"):
-        error = f"\nError: Streams group '{escape(group.id)}' has no active members."
-        return [*([error] if group.state == EMPTY else []), *_state(group, is_verbose)]
-    if not group.members:
-        return []
-    return _members(group, is_verbose) if options.has("members") else _offsets(client, group, is_verbose)
+        return _state(group, is_verbose)
+    if options.has("members"):
+        return _members(group, is_verbose) if group.members else []
+    return _offsets(client, group, is_verbose)
 
 
 def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:
     rows = []
     for each in sorted(describe_full_lag(client, group), key=lambda each: each.partition):
-        if each.member is not None:
+        if each.member is not None or each.position is not None:
             offset, epoch = (None, -1) if each.position is None else each.position[:2]
             begin = each.start if offset is None else offset
             lag = None if each.end is None or begin is None else each.end - begin
@@ -109,7 +111,7 @@ def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:
             rows.append((group.id, *each.partition, *more, lag))
     heads = ("CURRENT-OFFSET", "LEADER-EPOCH", "LOG-END-OFFSET", "OFFSET-LAG")
     last = [Column(head, 15) for head in heads] if is_verbose else [Column("OFFSET-LAG")]
-    return lines((_GROUP, Column("TOPIC", 15), Column("PARTITION", 10), *last), rows)
+    return lines((_GROUP, Column("TOPIC", 15), Column("PARTITION", 10), *last), rows) if rows else []
 
 
 def _state(group: Group, is_verbose: bool) -> list[str]:

@@ -234,6 +234,7 @@ def _partition_filter(
 
     def is_chosen(partition: Partition, needed: int, move: Reassignment | None) -> bool:
         in_sync = len(partition.isr)
+        needed = min(needed, len(partition.replicas))  # Brokers never require more replicas than there are.
         found = {
             "under-replicated-partitions": _replication_factor(partition, move) > in_sync,
             "unavailable-partitions": partition.leader is None or partition.leader not in alive,

@@ -153,7 +153,12 @@ def test_kafka_streams_groups_changes_the_offsets_of_input_topics(run: Commands,
     assert "not part of the group" in foreign
     assert "[execute] or [dry-run]" in run.refusal(f"{reset} --all-input-topics --to-earliest")
     assert "takes [execute]" in run.refusal(f"{reset} --all-input-topics --to-earliest --dry-run {WITH_TOPICS}")
+    as_consumers = "kafka-consumer-groups --group sums --reset-offsets --all-topics --to-earliest --execute"
+    assert "is a streams group" in run.refusal(as_consumers)
     assert {each: at.offset for each, at in committed(client, "sums").items()} == {source: 2, other: 0}
+    assert ["sums", "sums-in", "0", "1"] in [
+        line.split() for line in run.text(f"{STREAMS} sums --describe").splitlines()
+    ]
     assert "Request succeeded" in run.text(f"{STREAMS} sums --delete-offsets --all-input-topics")
     assert list(committed(client, "sums")) == [other]
     assert "sums-store-changelog" in topic_names(client)

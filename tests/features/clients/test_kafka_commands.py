@@ -29,6 +29,13 @@ def test_a_topic_is_created_once_and_listed(node: BarnabasNode) -> None:
     assert "made" in command(f"kafka-topics {server} --list").out.splitlines()
 
 
+def test_a_topic_with_fewer_replicas_than_min_insync_replicas_is_not_below_the_minimum(node: BarnabasNode) -> None:
+    topic = f"kafka-topics --bootstrap-server {node.bootstrap} --topic single"
+    assert command(f"{topic} --create --partitions 1 --replication-factor 1 --config min.insync.replicas=2").code == 0
+    assert "Partition: 0" in command(f"{topic} --describe --at-min-isr-partitions").out
+    assert command(f"{topic} --describe --under-min-isr-partitions") == (0, "", "")
+
+
 def test_health_checks_report_whether_the_node_is_up(node: BarnabasNode) -> None:
     for check in (
         "kafka-topics --list --bootstrap-server {}",
