@@ -109,8 +109,8 @@ def _known_quotas(entity: Mapping[str, str | None]) -> frozenset[str]:
 def _check_value(known: frozenset[str], key: str, value: float) -> None:
     if key not in known:
         raise _invalid(f"There is no quota {key} for such an entity.")
-    if not value > 0:
-        raise _invalid(f"The quota {key} must be greater than 0.")
+    if not 0 < value < math.inf:
+        raise _invalid(f"The quota {key} must be a finite number greater than 0.")
     highest = _INTEGERS.get(key)
     if highest is None:
         return

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from broker.controller.view import EffectiveConfig
 from broker.metadata.image import ConfigResource, ConfigResourceType
 from common.digits import is_digits
+from config import dead_letters
 from config.broker_changes import DYNAMIC_ONLY_BROKER_KEYS, check_key
 from config.client_metrics import IntervalError, check_client_metrics
 from config.definition import ConfigError, ConfigKey, ConfigValue, Type, UnknownKeyError, format_value
@@ -20,6 +21,7 @@ from config.dynamic import TOPIC_SYNONYMS, ConfigLayers, ConfigSource
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
+from protocol.topic_names import topic_name_problem
 
 EFFECTIVE_CONFIGS_MAX = 100
 """The maximum number of cached effective topic configurations. Many topics share their settings, so few are needed."""
@@ -184,6 +186,7 @@ def _validate(
             if not resource.name:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "The group has no name.")
             layers.check_group(config)
+            _check_dead_letter_topic(config, old_config)
         case ConfigResourceType.CLIENT_METRICS:
             _check_client_metrics(resource.name, config)
         case _:
@@ -213,3 +216,12 @@ def _check_client_metrics(name: str, config: Mapping[str, str]) -> None:
         check_client_metrics(config)
     except (UnknownKeyError, IntervalError) as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, error.for_clients) from error
+
+
+def _check_dead_letter_topic(config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
+    """Rejects a new name that no topic can have. A stored name does not prevent changes of other settings."""
+    text = config.get(dead_letters.TOPIC_NAME, "")
+    if text.strip() and text != old_config.get(dead_letters.TOPIC_NAME):
+        problem = topic_name_problem(text.strip())
+        if problem is not None:
+            raise ApiError(ErrorCode.INVALID_CONFIG, f"Invalid value for {dead_letters.TOPIC_NAME}: {problem}")

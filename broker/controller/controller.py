@@ -520,7 +520,9 @@ _HANDLERS: Final[Mapping[type[Message], Handler]] = {
     ),
     BrokerHeartbeatRequest: Controller._heartbeat,
     UnregisterBrokerRequest: lambda c, request, _: brokers.unregister_broker(c.view, request),
-    UnregisterControllerRequest: lambda c, request, _: controllers.unregister_controller(c.view, request),
+    UnregisterControllerRequest: lambda c, request, _: controllers.unregister_controller(
+        c.view, request, c._quorum.voters.ids
+    ),
     ControllerRegistrationRequest: lambda c, request, _: controllers.register_controller(c.view, request),
     ElectLeadersRequest: lambda c, request, _: leadership.elect_leaders(c.view, request),
     UpdateFeaturesRequest: Controller._update_features,

@@ -6,6 +6,8 @@ Counterpart: the controller registration code in ClusterControlManager.
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from broker.controller.view import ControllerResult, ControllerView
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import MetadataVersion
@@ -45,11 +47,16 @@ def register_controller(
 
 
 def unregister_controller(
-    view: ControllerView, request: UnregisterControllerRequest
+    view: ControllerView, request: UnregisterControllerRequest, voter_ids: Collection[int]
 ) -> ControllerResult[UnregisterControllerResponse]:
     controller_id = request.controller_id
     if controller_id == view.settings.node_id:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Controller {controller_id} is active, and stays registered.")
+    if controller_id in voter_ids:
+        # Upgrades of features are checked against the registrations, so one could pass that this voter cannot run.
+        raise ApiError(
+            ErrorCode.INVALID_REQUEST, f"Controller {controller_id} is a voter. Remove it from the quorum first."
+        )
     if not view.image.features.metadata_version.is_controller_unregistration_supported:
         raise ApiError(
             ErrorCode.UNSUPPORTED_VERSION,

@@ -7,6 +7,8 @@ KIP-631).
 
 from __future__ import annotations
 
+from typing import Final
+
 from broker.controller.delegation_tokens import revoke_tokens
 from broker.controller.event_queue import Steps
 from broker.controller.view import MAX_RECORDS_PER_BATCH, ControllerResult, ControllerView, check_record_count
@@ -22,6 +24,9 @@ from protocol.sasl.scram import MAX_ITERATIONS, MECHANISMS_BY_TYPE, MIN_ITERATIO
 Deletion = AlterUserScramCredentialsRequest.ScramCredentialDeletion
 Result = AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult
 Upsertion = AlterUserScramCredentialsRequest.ScramCredentialUpsertion
+
+SALT_BYTES_MAX: Final = 1024
+"""The salt is sent to whoever begins a login with the user's name."""
 
 
 def alter_user_scram_credentials(
@@ -74,8 +79,11 @@ def _record(
         raise ApiError(ErrorCode.UNACCEPTABLE_CREDENTIAL, "Too few iterations")
     if change.iterations > MAX_ITERATIONS:
         raise ApiError(ErrorCode.UNACCEPTABLE_CREDENTIAL, "Too many iterations")
-    if not change.salted_password:
-        raise ApiError(ErrorCode.UNACCEPTABLE_CREDENTIAL, "The password is empty.")
+    if len(change.salted_password) != mechanism.key_bytes:
+        problem = f"A salted password of {mechanism.name} must have {mechanism.key_bytes} bytes."
+        raise ApiError(ErrorCode.UNACCEPTABLE_CREDENTIAL, problem)
+    if len(change.salt) > SALT_BYTES_MAX:
+        raise ApiError(ErrorCode.UNACCEPTABLE_CREDENTIAL, f"The salt has more than {SALT_BYTES_MAX} bytes.")
     keys = keys_of(mechanism, change.salted_password)
     return UserScramCredentialRecord(
         name=change.name,

@@ -124,6 +124,8 @@ class Subscriptions:
         """
         if instance_id == ZERO_UUID:
             instance_id = self._random.uuid()
+        elif instance_id == METADATA_TOPIC_ID:
+            raise ApiError(ErrorCode.INVALID_REQUEST, "This id is reserved.")
         now_ms = self._now_ms()
         instance = self._instance(instance_id, attributes, now_ms)
         last_ms = max((each for each in (instance.requested_ms, instance.pushed_ms) if each is not None), default=None)
@@ -160,8 +162,7 @@ class Subscriptions:
         except ApiError as error:
             instance.last_error = error.code
             raise
-        finally:
-            instance.is_ending = push.is_last
+        instance.is_ending = push.is_last
         instance.last_error = ErrorCode.NONE
         return instance
 

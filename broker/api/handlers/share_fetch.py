@@ -54,6 +54,7 @@ def _check(request: ShareFetchRequest) -> None:
     if (
         (request.is_renew_ack and wants_records)
         or (request.share_session_epoch == INITIAL_EPOCH and has_acknowledgements(request))
+        or request.max_records < 0
         or request.share_acquire_mode not in (BATCH_OPTIMIZED, RECORD_LIMIT)
     ):
         raise ApiError(ErrorCode.INVALID_REQUEST)

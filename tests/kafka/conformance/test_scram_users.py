@@ -17,7 +17,11 @@ cases = Cases()
 SHA_256, SHA_512 = 1, 2
 
 
-def upsertion(name: str, mechanism: int = SHA_256, iterations: int = 4096, salted: bytes = b"salted") -> dict[str, Any]:
+def upsertion(
+    name: str, mechanism: int = SHA_256, iterations: int = 4096, salted: bytes | None = None
+) -> dict[str, Any]:
+    if salted is None:
+        salted = bytes(64 if mechanism == SHA_512 else 32)
     password = {"salt": b"salt", "salted_password": salted}
     return {"name": name, "mechanism": mechanism, "iterations": iterations, **password}
 

@@ -553,7 +553,7 @@ def describe_delegation_token(s: CaseResources) -> Values:
 
 
 def a_scram_user(name: str) -> Values:
-    return {"name": name, "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": b"salted"}
+    return {"name": name, "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": bytes(32)}
 
 
 @request("DescribeUserScramCredentials")

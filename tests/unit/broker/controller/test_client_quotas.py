@@ -71,6 +71,7 @@ def test_entities_are_written_with_their_types_in_order() -> None:
         ({"user": "u"}, {BYTES: 0.0}),
         ({"user": "u"}, {BYTES: -1.0}),
         ({"user": "u"}, {BYTES: math.nan}),
+        ({"user": "u"}, {"request_percentage": math.inf}),
         ({"user": "u"}, {BYTES: 1.5}),
         ({"user": "u"}, {BYTES: 2.0**64}),
         ({"ip": None}, {"connection_creation_rate": 2.0**31}),

@@ -25,6 +25,7 @@ def rules() -> NodeConfigRules:
         (BROKER, {"log.retention.ms": "5", "cordoned.log.dirs": "*"}),
         (ALL_BROKERS, {"max.connections": "5"}),
         (GROUP, {"consumer.session.timeout.ms": "50000"}),
+        (GROUP, {"errors.deadletterqueue.topic.name": ""}),
     ],
 )
 def test_valid_settings_pass(rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str]) -> None:
@@ -39,6 +40,7 @@ def test_valid_settings_pass(rules: NodeConfigRules, resource: ConfigResource, c
         (BROKER, {"num.partitions": "5"}, ErrorCode.INVALID_CONFIG),
         (ALL_BROKERS, {"cordoned.log.dirs": "*"}, ErrorCode.INVALID_CONFIG),
         (ConfigResource(ConfigResourceType.BROKER, "one"), {}, ErrorCode.INVALID_REQUEST),
+        (GROUP, {"errors.deadletterqueue.topic.name": "dlq.a b"}, ErrorCode.INVALID_CONFIG),
         (ConfigResource(ConfigResourceType.GROUP, ""), {}, ErrorCode.INVALID_REQUEST),
         (ConfigResource(ConfigResourceType.CLIENT_METRICS, ""), {}, ErrorCode.INVALID_REQUEST),
         (ConfigResource(ConfigResourceType.CLIENT_METRICS, "all"), {"interval.ms": "1"}, ErrorCode.INVALID_REQUEST),

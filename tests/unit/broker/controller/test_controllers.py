@@ -28,13 +28,14 @@ def test_controllers_that_are_gone_are_unregistered() -> None:
     registered = register_controller(view_of(), registration(3)).records
     view = view_of(*registered)
     request = UnregisterControllerRequest(controller_id=3)
-    assert not image_of(*registered, *unregister_controller(view, request).records).cluster.controllers
+    assert not image_of(*registered, *unregister_controller(view, request, [1, 2]).records).cluster.controllers
     older = level_record(METADATA_VERSION, 32)
     for refusing, controller_id, code in (
+        (view_of(*register_controller(view, registration(2)).records), 2, ErrorCode.INVALID_REQUEST),
         (view, 4, ErrorCode.CONTROLLER_ID_NOT_REGISTERED),
         (view, view.settings.node_id, ErrorCode.INVALID_REQUEST),
         (view_of(*registered, older), 3, ErrorCode.UNSUPPORTED_VERSION),
     ):
         with pytest.raises(ApiError) as refusal:
-            unregister_controller(refusing, UnregisterControllerRequest(controller_id=controller_id))
+            unregister_controller(refusing, UnregisterControllerRequest(controller_id=controller_id), [1, 2])
         assert refusal.value.code == code

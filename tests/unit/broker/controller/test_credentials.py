@@ -60,15 +60,19 @@ class Bench:
         return {result.user: result.error_code for result in response.results}  # type: ignore[attr-defined]
 
 
-def upsertion(name: str = "alice", mechanism: int = 1, iterations: int = 4096, salted: bytes = b"salted") -> Upsertion:
-    return Upsertion(name=name, mechanism=mechanism, iterations=iterations, salt=b"salt", salted_password=salted)
+def upsertion(
+    name: str = "alice", mechanism: int = 1, iterations: int = 4096, salted: bytes | None = None, salt: bytes = b"salt"
+) -> Upsertion:
+    if salted is None:
+        salted = bytes(64 if mechanism == 2 else 32)
+    return Upsertion(name=name, mechanism=mechanism, iterations=iterations, salt=salt, salted_password=salted)
 
 
 def test_users_are_created_and_deleted() -> None:
     bench = Bench()
     assert bench.alter(upsertion(), upsertion("bob", 2, 16384)) == {"alice": 0, "bob": 0}
     credential = bench.view.image.scram.credentials[1, "alice"]
-    keys = scram.keys_of(scram.SCRAM_SHA_256, b"salted")
+    keys = scram.keys_of(scram.SCRAM_SHA_256, bytes(32))
     assert credential == (b"salt", keys.stored_key, keys.server_key, 4096)
     assert bench.alter(Deletion(name="alice", mechanism=1), Deletion(name="carol", mechanism=1)) == {
         "alice": 0,
@@ -87,6 +91,8 @@ def test_users_are_created_and_deleted() -> None:
         ([upsertion("a", iterations=4095)], ErrorCode.UNACCEPTABLE_CREDENTIAL),
         ([upsertion("a", iterations=16385)], ErrorCode.UNACCEPTABLE_CREDENTIAL),
         ([upsertion("a", salted=b"")], ErrorCode.UNACCEPTABLE_CREDENTIAL),
+        ([upsertion("a", 2, salted=bytes(32))], ErrorCode.UNACCEPTABLE_CREDENTIAL),
+        ([upsertion("a", salt=bytes(1025))], ErrorCode.UNACCEPTABLE_CREDENTIAL),
         ([upsertion("a", 1), upsertion("a", 2)], ErrorCode.DUPLICATE_RESOURCE),
         ([Deletion(name="a", mechanism=1), upsertion("a", 1)], ErrorCode.RESOURCE_NOT_FOUND),
     ],
@@ -194,8 +200,8 @@ def test_tokens_can_be_expired() -> None:
     ("is_enabled", "change", "left"),
     [
         (True, Deletion(name="alice", mechanism=1), ["bob"]),
-        (True, upsertion("alice", salted=b"new"), ["bob"]),
-        (True, upsertion("root", salted=b"new"), []),
+        (True, upsertion("alice", salted=b"new".ljust(32)), ["bob"]),
+        (True, upsertion("root", salted=b"new".ljust(32)), []),
         (True, upsertion("alice", mechanism=2), ["alice", "bob", "carol"]),
         (True, upsertion("alice", iterations=1), ["alice", "bob", "carol"]),
         (False, Deletion(name="alice", mechanism=1), ["alice", "bob", "carol"]),

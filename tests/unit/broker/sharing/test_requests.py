@@ -157,6 +157,7 @@ async def test_the_end_of_a_session_releases(
         ({"group_id": None}, ErrorCode.INVALID_REQUEST),
         ({"is_renew_ack": True}, ErrorCode.INVALID_REQUEST),
         ({"share_acquire_mode": 2}, ErrorCode.INVALID_REQUEST),
+        ({"max_records": -1}, ErrorCode.INVALID_REQUEST),
     ],
 )
 async def test_invalid_share_requests_are_refused(a: Member, fields: dict[str, Any], code: ErrorCode) -> None:

@@ -128,3 +128,15 @@ def test_a_pattern_that_only_java_can_read_is_left_out(cluster: Cluster, caplog:
     cluster.subscribe("java", metrics="b", match=r"client_id=\p{Alpha}+")
     assert cluster.ask().metrics == ("org.apache.kafka.producer.",)
     assert "subscription java" in caplog.text
+
+
+def test_a_last_push_that_is_refused_can_be_repeated(cluster: Cluster) -> None:
+    subscription_id = cluster.ask().subscription_id
+    assert cluster.push(subscription_id + 1, is_last=True) == ErrorCode.UNKNOWN_SUBSCRIPTION_ID
+    assert cluster.push(subscription_id, is_last=True) == ErrorCode.NONE
+
+
+def test_a_reserved_id_gets_no_subscription(cluster: Cluster) -> None:
+    with pytest.raises(ApiError) as refusal:
+        cluster.subscriptions.ask(METADATA_TOPIC_ID, CLIENT)
+    assert refusal.value.code == ErrorCode.INVALID_REQUEST
