@@ -49,6 +49,11 @@ class Difference:
         )
 
 
+def _fixed_later(api: str, what: str, reason: str) -> Difference:
+    """Returns a difference in which we follow Apache Kafka's trunk, and which no case shows."""
+    return Difference(api, "^$", "^$", what, reason, unshown="see tests/kafka/upstream_suite/later_fixes.md")
+
+
 DIFFERENCES: tuple[Difference, ...] = (
     Difference(
         "every API",
@@ -179,10 +184,92 @@ DIFFERENCES: tuple[Difference, ...] = (
         "AlterUserScramCredentials",
         "without_a_password",
         r"error_code$",
-        "An empty salted password is UNACCEPTABLE_CREDENTIAL.",
-        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+        "A salted password of the wrong length, or a salt of over 1,024 bytes, is UNACCEPTABLE_CREDENTIAL.",
+        "Apache Kafka 4.4.0 stores them, or returns UNKNOWN_SERVER_ERROR for an empty password.",
         kafka=is_(-1),
         here=is_(93),
+    ),
+    Difference(
+        "DescribeGroups",
+        "describe_each_state",
+        r"member_assignment$",
+        "The members of a rebalancing classic group have no assignment.",
+        "Apache Kafka 4.4.0 reports partitions that they may have given up (KAFKA-21648).",
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "refused",
+        r"error_code$",
+        "Another topology with the group's topology epoch is STREAMS_INVALID_TOPOLOGY_EPOCH.",
+        "Apache Kafka 4.4.0 returns INVALID_REQUEST (KAFKA-21370).",
+        kafka=is_(42),
+        here=is_(131),
+    ),
+    _fixed_later(
+        "AlterShareGroupOffsets", "A topic that the user may not read has no id.", "Apache Kafka 4.4.0 reveals its id."
+    ),
+    _fixed_later(
+        "ListOffsets",
+        "A request with a replica id needs [other ACLs](permissions.md) than a consumer's.",
+        "Apache Kafka 4.4.0 shows uncommitted offsets to anybody who may describe the topic.",
+    ),
+    _fixed_later(
+        "Fetch",
+        "A session has at most 1,000 partitions more than the broker. Larger fetches get no session.",
+        "Apache Kafka 4.4.0 lets a session grow until its memory is full.",
+    ),
+    _fixed_later(
+        "OffsetCommit",
+        "A commit that is too large for the log is INVALID_COMMIT_OFFSET_SIZE, also in a transaction.",
+        "Apache Kafka 4.4.0 returns UNKNOWN_SERVER_ERROR (KAFKA-21583).",
+    ),
+    _fixed_later(
+        "SyncGroup",
+        "A coordinator that is still loading returns REBALANCE_IN_PROGRESS.",
+        "Apache Kafka 4.4.0 returns COORDINATOR_LOAD_IN_PROGRESS, at which Java's `poll` throws (KAFKA-21468).",
+    ),
+    _fixed_later(
+        "JoinGroup",
+        "A rebalance does not wait for a member that `group.max.size` has excluded.",
+        "Apache Kafka 4.4.0 waits for the rebalance timeout (KAFKA-21362).",
+    ),
+    _fixed_later(
+        "StreamsGroupHeartbeat",
+        "A join without a rack removes the member's earlier one.",
+        "Apache Kafka 4.4.0 keeps it (KAFKA-21212).",
+    ),
+    _fixed_later(
+        "StreamsGroupHeartbeat",
+        "A task goes to a member with its state, even if another such member has no room for it.",
+        "Apache Kafka 4.4.0 may give it to a member that must restore the state (KAFKA-21167).",
+    ),
+    _fixed_later(
+        "ConsumerGroupHeartbeat",
+        "An upgrade after an interrupted rebalance leaves partitions with their owners.",
+        "Apache Kafka 4.4.0 gives them to other members at once (KAFKA-21645).",
+    ),
+    _fixed_later(
+        "StreamsGroupDescribe",
+        "A member's assignment includes the tasks that it has yet to give up.",
+        "Apache Kafka 4.4.0 shows them without an owner (KAFKA-21182).",
+    ),
+    _fixed_later(
+        "ShareFetch", "A negative number of records is INVALID_REQUEST.", "Apache Kafka 4.4.0 returns no records."
+    ),
+    _fixed_later(
+        "IncrementalAlterConfigs",
+        "A dead letter topic must have a valid name.",
+        "Apache Kafka 4.4.0 stores the name, and fails to write the dead letters.",
+    ),
+    _fixed_later(
+        "PushTelemetry",
+        "A client may repeat a last push that was rejected.",
+        "Apache Kafka 4.4.0 rejects all its later pushes (KAFKA-20898).",
+    ),
+    _fixed_later(
+        "UnregisterController",
+        "A voter cannot be unregistered.",
+        "Apache Kafka 4.4.0 protects only the active controller (KAFKA-20865).",
     ),
     Difference(
         "Fetch",
