@@ -192,7 +192,7 @@ DIFFERENCES: tuple[Difference, ...] = (
     Difference(
         "DescribeGroups",
         "describe_each_state",
-        r"member_assignment$",
+        r"^4: .*\.member_(assignment|id)$",  # Members are sorted by their contents, so their order differs too.
         "The members of a rebalancing classic group have no assignment.",
         "Apache Kafka 4.4.0 reports partitions that they may have given up (KAFKA-21648).",
     ),
@@ -205,8 +205,13 @@ DIFFERENCES: tuple[Difference, ...] = (
         kafka=is_(42),
         here=is_(131),
     ),
-    _fixed_later(
-        "AlterShareGroupOffsets", "A topic that the user may not read has no id.", "Apache Kafka 4.4.0 reveals its id."
+    Difference(
+        "AlterShareGroupOffsets",
+        "rights_at_broker",
+        r"topic_id$",
+        "A topic that the user may not read has no id.",
+        "Apache Kafka 4.4.0 reveals its id.",
+        unshown="only the comparisons in acls/ show it",
     ),
     _fixed_later(
         "ListOffsets",
