@@ -525,6 +525,9 @@ class ReplicaFetcher:
                     await replica.truncate_as_follower(
                         cut.offset, state.leader_epoch, is_whole=cut.is_whole, remote=cut.remote
                     )
+            if not self.machine.is_current(state) and not replica.is_stopped:
+                # It may lead now, with the records that the lowered checkpoint calls unsynced.
+                self._manager.request_flush(replica)
         except (ApiError, StorageError) as error:
             if self._manager.failure_throttle.is_due(replica.topic_partition, self._clock.monotonic()):
                 logger.error("%s cannot be truncated: %s", replica.topic_partition, error)
