@@ -82,7 +82,8 @@ def _list_log_directories(prefix: Path, units: dict[Path, str]) -> list[Path]:
             for value in _LOG_DIRS.findall(_read_without_comments(file)):
                 words = [*value.split(","), *value.split()[:1]]
                 directories += [file.parent / word.strip() for word in words]
-    return directories
+    of_processes = [folder for directory in directories for folder in directory.glob("node*")]
+    return directories + of_processes
 
 
 def _read_guard_of_stopped_node(directory: Path) -> str:

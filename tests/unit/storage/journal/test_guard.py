@@ -47,12 +47,15 @@ def test_the_rollback_has_the_same_names():
         "ExecStart=b serve --data {0} --durable",
     ],
 )
-def test_the_rollback_finds_the_guard_of_a_stopped_node(tmp_path, monkeypatch, line):
+@pytest.mark.parametrize("folder", ["", "node1001"])
+def test_the_rollback_finds_the_guard_of_a_stopped_node(tmp_path, monkeypatch, line, folder):
+    directory = tmp_path / folder
+    directory.mkdir(exist_ok=True)
     (tmp_path / "server.properties").write_text(line.format(tmp_path))
     monkeypatch.setenv("BARNABAS_DIR", str(tmp_path))
     monkeypatch.setattr(downgrade_checks, "_reads_encrypted_backup", lambda: True)
-    JournalGuard(FILES, str(tmp_path), ["/releases/new/barnabas"]).add(ONE)
+    JournalGuard(FILES, str(directory), ["/releases/new/barnabas"]).add(ONE)
     downgrade_checks.check(tmp_path)
     monkeypatch.setattr(downgrade_checks, "_replays_journal", lambda: False)
-    with pytest.raises(SystemExit, match=f"/releases/new/barnabas replay-journal {tmp_path}"):
+    with pytest.raises(SystemExit, match=f"/releases/new/barnabas replay-journal {directory}"):
         downgrade_checks.check(tmp_path)
