@@ -13,6 +13,7 @@ from storage.files import Files, ReadableFiles
 from storage.identity import read_meta_properties
 from storage.journal.guard import GuardedDirectory, JournalGuard, read_guard
 from storage.journal.replay import ReplayResult, replay_journal
+from storage.reserving_files import with_reserves
 
 
 def read_directory_id(files: ReadableFiles, directory: str) -> str | None:
@@ -35,9 +36,12 @@ def replay_directories(
     """Replays the journals of locked directories, and removes them from the guard, if that is among them. Returns the
     result for each directory that had a journal. Raises OSError.
     """
+    # As at a node's start, small files may use the reserved space of a full disk, whatever its size.
+    spaces = {directory: DiskSpace(files, directory, reserved_bytes=1) for directory in directories}
+    files = with_reserves(files, spaces)
     results = {}
     for directory in directories:
-        result = replay_journal(files, DiskSpace(files, directory), call_together)
+        result = replay_journal(files, spaces[directory], call_together)
         if result is not None:
             results[directory] = result
     ids = {read_directory_id(files, directory) for directory in directories}

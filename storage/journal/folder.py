@@ -37,7 +37,7 @@ def create_folder(
     files.sync_dir(log_dir)
     for path, salt in zip(file_paths(log_dir), salts, strict=True):
         file = files.open(path, exclusive=True)
-        write_header(file, journal_id, salt)
+        write_header(file, journal_id, salt, size)
         if not erase_blocks(file, size, is_wanted):
             return False
     files.sync_dir(folder_path(log_dir))
@@ -56,9 +56,9 @@ def erase_blocks(file: File, end: int, is_wanted: Callable[[], bool]) -> bool:
     return True
 
 
-def write_header(file: File, journal_id: Uuid, salt: bytes) -> None:
+def write_header(file: File, journal_id: Uuid, salt: bytes, size: int) -> None:
     """Writes a file's header. Once that is synced, all blocks with another salt are void."""
-    file.pwritev([encode_header(journal_id, salt)], 0)
+    file.pwritev([encode_header(journal_id, salt, size)], 0)
 
 
 def remove_folder(files: Files, log_dir: str) -> None:

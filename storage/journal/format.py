@@ -4,7 +4,7 @@ A file has a fixed size, and is filled with zeros at first, so that a sync chang
 begins with a header, which fits in one sector. Blocks follow. Each is padded to a multiple of `BLOCK_BYTES`, so that a
 synced sector is never written again. All numbers are big-endian.
 
-    header  checksum, format version, the journal's id, salt
+    header  checksum, format version, the journal's id, salt, the file's size
     block   checksum, salt, its own position, the position up to which the file was synced, size of the entries, entries
     entry   size of the folder's name, the segment's base offset, position, size of the bytes, checksum of the
             `PRECEDING_BYTES` before that position; the folder's name; the bytes
@@ -29,7 +29,7 @@ FIRST_BLOCK: Final = BLOCK_BYTES
 
 _VERSION: Final = b"BJ01"
 _CHECKSUM_BYTES: Final = 4
-_HEADER: Final = Struct(f">4s16s{SALT_BYTES}s")
+_HEADER: Final = Struct(f">4s16s{SALT_BYTES}sI")
 _BLOCK: Final = Struct(f">{SALT_BYTES}sIII")
 _ENTRY: Final = Struct(">BQQII")
 _ZEROS: Final = bytes(BLOCK_BYTES)
@@ -51,6 +51,8 @@ class FileContent(NamedTuple):
     entries: list[Entry]
     is_damaged: bool
     """Whether a block is invalid although a later one says that it was synced."""
+    is_short: bool
+    """Whether the file is shorter than its header says, as during its creation or after an interrupted copy."""
 
 
 class _Block(NamedTuple):
@@ -59,8 +61,8 @@ class _Block(NamedTuple):
     entries: memoryview
 
 
-def encode_header(journal_id: Uuid, salt: bytes) -> bytes:
-    header = _HEADER.pack(_VERSION, journal_id, salt)
+def encode_header(journal_id: Uuid, salt: bytes, file_bytes: int) -> bytes:
+    header = _HEADER.pack(_VERSION, journal_id, salt, file_bytes)
     return (crc32c(header).to_bytes(_CHECKSUM_BYTES) + header).ljust(FIRST_BLOCK, b"\0")
 
 
@@ -86,7 +88,7 @@ def decode_file(data: bytes) -> FileContent | None:
     header = data[_CHECKSUM_BYTES : _CHECKSUM_BYTES + _HEADER.size]
     if len(header) < _HEADER.size or int.from_bytes(data[:_CHECKSUM_BYTES]) != crc32c(header):
         return None
-    version, journal_id, salt = _HEADER.unpack(header)
+    version, journal_id, salt, file_bytes = _HEADER.unpack(header)
     if version != _VERSION:
         return None
     blocks = list(_find_valid_blocks(memoryview(data), salt))
@@ -101,7 +103,7 @@ def decode_file(data: bytes) -> FileContent | None:
             is_damaged = True
         entries += _decode_entries(block.entries)
         expected_position = block.position + _padded_size(len(block.entries))
-    return FileContent(Uuid(journal_id), entries, is_damaged)
+    return FileContent(Uuid(journal_id), entries, is_damaged, len(data) < file_bytes)
 
 
 def _padded_size(entries_size: int) -> int:

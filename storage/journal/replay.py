@@ -93,6 +93,8 @@ def read_journal(files: ReadableFiles, log_dir: str) -> PendingJournal | None:
         elif content is not None:
             if content.is_damaged:
                 journal.damage.append(f"{path} has a damaged block")
+            if content.is_short and (expected_id is not None or content.entries):
+                journal.damage.append(f"{path} is shorter than it was")
             for entry in content.entries:
                 _add_entry(journal, log_dir, entry)
     return journal
@@ -129,8 +131,8 @@ def replay_journal(files: Files, space: DiskSpace, call_together: CallTogether =
         problems = [*journal.damage, *_apply_with_reserve(files, space, journal.entries, call_together)]
     if problems:
         logger.error("Acknowledged records may be lost in %s: %s", log_dir, problems[0])
-        withdraw_run_state(files, log_dir)
         _keep_files(files, log_dir, problems)
+        withdraw_run_state(files, log_dir)  # Only now, because it may be the only sign that the journal is stale.
     elif journal.entries:
         logger.info("%s: replayed the journal into %d segment(s)", log_dir, len(journal.entries))
     remove_folder(files, log_dir)

@@ -220,7 +220,8 @@ class DirectoryJournal:
     async def _void(self, file: JournalFile) -> None:
         journal_id, salt = self._directory.journal_id, self._new_salt()
         assert journal_id is not None
-        while not await self._write_unless_full(partial(folder.write_header, file.writer, journal_id, salt)):
+        write_header = partial(folder.write_header, file.writer, journal_id, salt, self._options.file_bytes)
+        while not await self._write_unless_full(write_header):
             await asyncio.sleep(DISK_FULL_RETRY_S)
         await self._lane.run(file.writer.sync)
         file.on_voided(salt)

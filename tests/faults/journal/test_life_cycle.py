@@ -3,14 +3,18 @@
 import asyncio
 import errno
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
 from broker.environment.environment import JournalOptions
 from fsck.checks.findings import FindingKind
+from fsck.journals import replay_directories
 from protocol.extensions.files import RUN_STATE
 from protocol.extensions.safeguards import Reason
+from storage.disk_space import RESERVE_FILE
 from storage.files import BLOCK_BYTES
+from storage.journal import replay
 from storage.run_state import read_run_state, write_run_state
 from tests.faults.journal.cluster import FOLDER, GUARD, OPTIONS, JournalCluster
 from tests.faults.power.test_group_commit import PARTITIONS, produce
@@ -187,6 +191,17 @@ async def test_a_replay_without_space_keeps_the_journal(cluster):
 
 
 @on_node()
+async def test_the_offline_replay_uses_the_reserve_of_a_full_disk(cluster):
+    await cluster.add_entries()
+    await cluster.crash(loses_power=False)
+    disk = cluster.nodes[1].disk
+    disk.allocate(f"{DATA}/{RESERVE_FILE}", 1 << 20)
+    disk.capacity_bytes = disk.used_bytes()
+    assert replay_directories(disk, [DATA], ["barnabas"])[DATA].problems == []
+    assert not disk.is_dir(FOLDER) and not disk.exists(GUARD)
+
+
+@on_node()
 async def test_a_failed_sync_of_the_journal_acknowledges_nothing(cluster):
     await cluster.add_entries()
     machine = cluster.nodes[1]
@@ -236,6 +251,7 @@ DAMAGE = {
     "header": lambda disk: flip(disk, f"{FOLDER}/0", 10),
     "block": lambda disk: flip(disk, f"{FOLDER}/0", BLOCK_BYTES + 100),
     "sector": lambda disk: disk.make_unreadable(f"{FOLDER}/0", BLOCK_BYTES),
+    "size": lambda disk: disk.tamper(f"{FOLDER}/0", disk.read_bytes(f"{FOLDER}/0")[: 2 * BLOCK_BYTES]),
     "file": lambda disk: disk.tamper(f"{FOLDER}/0", None),
     "folder": lambda disk: disk.remove_tree(FOLDER),
 }
@@ -285,6 +301,17 @@ async def test_a_stale_journal_changes_no_segment(cluster, sign):
     await cluster.until_healthy()
     assert await cluster.read() == expected
     assert cluster.kept_files() == ["kept-journal-1.0", "kept-journal-1.1", "kept-journal-1.txt"]
+
+
+@on_node()
+async def test_a_journal_stays_stale_if_setting_it_aside_fails(cluster):
+    await cluster.add_entries()
+    await cluster.crash()
+    disk = cluster.nodes[1].disk
+    write_run_state(disk, DATA, read_run_state(disk, DATA).without_journal())
+    with patch.object(replay, "_keep_files", side_effect=OSError), pytest.raises(OSError):
+        replay_directories(disk, [DATA], ["barnabas"])
+    assert replay.read_journal(disk, DATA).is_stale
 
 
 @pytest.mark.extended

@@ -9,7 +9,7 @@ ID, SALT = Uuid(bytes(range(16))), b"saltsalt"
 
 def build_file(synced_blocks, salt=SALT):
     """Block N has one entry at position N, and says that `synced_blocks[N]` blocks were synced before it."""
-    data = bytearray(encode_header(ID, SALT))
+    data = bytearray(encode_header(ID, SALT, BLOCK_BYTES))
     for number, synced in enumerate(synced_blocks):
         entry = encode_entry(b"orders-0", 7, number, b"before", b"data")
         data += encode_block(salt, len(data), (1 + synced) * BLOCK_BYTES, entry)
@@ -22,7 +22,7 @@ def decode(data):
 
 
 def test_the_bytes_of_the_first_version_stay_readable():
-    header = bytes.fromhex("ed1710ea424a3031000102030405060708090a0b0c0d0e0f73616c7473616c74")
+    header = bytes.fromhex("79b0d9f5424a3031000102030405060708090a0b0c0d0e0f73616c7473616c7400001000")
     block = bytes.fromhex(
         "3f81ac7b73616c7473616c74000010000000100000000025"
         "080000000000000007000000000000000000000004ed9684a26f72646572732d3064617461"
@@ -54,6 +54,6 @@ def test_a_block_in_the_wrong_place_is_invalid():
     assert decode(data) == ([0, 1], False)
 
 
-@pytest.mark.parametrize("data", [b"", bytes(BLOCK_BYTES), b"\1" + encode_header(ID, SALT)[1:]], ids=len)
+@pytest.mark.parametrize("data", [b"", bytes(BLOCK_BYTES), b"\1" + encode_header(ID, SALT, 0)[1:]], ids=len)
 def test_a_file_without_a_valid_header_has_nothing(data):
     assert decode_file(data) is None
