@@ -53,6 +53,7 @@ class _Reader(NamedTuple):
     """Why the group could not be described, in which case its topics are unknown."""
     topology: Topology | None = None
     may_be_classic_streams: bool = False
+    hides_topics: bool = False
 
     @property
     def topics(self) -> set[str]:
@@ -132,7 +133,9 @@ def _find_readers(client: Client) -> list[_Reader]:
         is_hidden = group.type == CLASSIC and group.state != "Stable"
         subscribed = set() if not group.members else topics if is_hidden else _list_subscribed(group)
         may_be_streams = group.type == CLASSIC and (is_hidden or group.assignor == STREAMS_ASSIGNOR)
-        return _Reader(group_id, bool(group.members), topics, subscribed, None, group.topology, may_be_streams)
+        return _Reader(
+            group_id, bool(group.members), topics, subscribed, None, group.topology, may_be_streams, group.hides_topics
+        )
 
     # The coordinator of a share group sets the start of new partitions itself.
     ids = [each.id for each in list_all_groups(client) if each.reads_topics and each.type != SHARE]
@@ -165,6 +168,8 @@ def _describe_uncovered(
             f"Barnabas, which was not checked ({brokers_error}). To confirm it, look for committed offsets in "
             f"those partitions: {command('group', 'describe', names=[covered[0].id])}"
         )
+    if undecided := [each for each in readers if each.hides_topics and topic not in each.committed]:
+        yield f"{_name(undecided)} (rebalancing, so perhaps subscribed without committed offsets) {_MAY_SKIP}"
     if unsubscribed := [each for each in others if each.has_members]:
         yield f"{_name(unsubscribed)} (not subscribed to this topic now) {_MAY_SKIP}"
     if stopped := [each for each in others if not each.has_members]:

@@ -37,6 +37,8 @@ STREAMS: Final = "streams"
 DEAD: Final = "Dead"
 EMPTY: Final = "Empty"
 NOT_READY: Final = "NotReady"
+REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance")
+"""The states in which a classic group is described without its members' subscriptions and assignments."""
 COMMIT_BYTES: Final = 512 << 10
 """The size of the records of one commit. A coordinator writes them as one batch, which by default may have 1 MiB."""
 _OFFSET_RECORD_BYTES: Final = 80
@@ -156,6 +158,12 @@ class Group(NamedTuple):
     other_protocol: str | None = None
     """The protocol type, such as `connect`, if this is a classic group that reads no topics."""
     topology: Topology | None = None
+
+    @property
+    def hides_topics(self) -> bool:
+        """Whether the members may read any topic, although they are described without one."""
+        is_rebalancing = self.state in REBALANCING and self.other_protocol is None
+        return is_rebalancing and any(not each.topics for each in self.members)
 
 
 class Position(NamedTuple):

@@ -56,10 +56,11 @@ def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
     """Adds up a group's lag over `partitions`, the result of `describe_full_lag`.
 
     If a group has neither committed offsets nor members, `partitions` is empty. The lag is then unknown rather than 0.
-    The group's consumers may have crashed before their first commit, leaving records unread.
+    The group's consumers may have crashed before their first commit, leaving records unread. During a classic
+    rebalance, the members may also read topics in which the group has no offsets.
     """
     has_known_topics = bool(partitions) or group.other_protocol is not None
-    is_whole = has_known_topics and all(each.lag is not None for each in partitions)
+    is_whole = has_known_topics and not group.hides_topics and all(each.lag is not None for each in partitions)
     return TotalLag(sum(max(each.lag or 0, 0) for each in partitions), is_whole)
 
 

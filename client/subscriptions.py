@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from client import share_groups, streams_groups
 from client.client import Client
 from client.errors import RefusedError
-from client.groups import CLASSIC, CONSUMER, SHARE, STREAMS, assigned_in, subscribed_in
+from client.groups import CLASSIC, CONSUMER, REBALANCING, SHARE, STREAMS, assigned_in, subscribed_in
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
@@ -19,8 +19,9 @@ def ask_subscriptions(client: Client, broker: int, types: Mapping[str, str]) -> 
     """Returns the topics that each group's members read, by group id. `types` maps the ids of the wanted groups to
     their group types.
 
-    A group's value is None if the user may not describe one of the group's topics. A group with any other error is left
-    out. Raises ClientError if the broker does not respond.
+    A group's value is None if the user may not describe one of the group's topics. A group whose topics are unknown for
+    another reason, such as an error or a classic rebalance, is left out. Raises ClientError if the broker does not
+    respond.
     """
     found: Subscriptions = {}
     # Brokers before Kafka 3.8 do not report the type of a group.
@@ -51,7 +52,7 @@ def _ask_classic(client: Client, broker: int, groups: list[str]) -> Subscription
             )
         }
         for group in client.ask(DescribeGroupsRequest(groups=groups), DescribeGroupsResponse, broker).groups
-        if not group.error_code
+        if not group.error_code and group.group_state not in REBALANCING
     }
 
 

@@ -211,10 +211,16 @@ def describe_overwrites(client: Client, topics: Collection[str]) -> Iterator[str
             yield f"{topic} is compacted: {effect}"
 
 
-def other_readers(client: Client, group: str, topics: Collection[str]) -> list[str]:
+class OtherReaders(NamedTuple):
+    certain: list[str]
+    possible: list[str]
+    """The groups that are rebalancing, and so do not report their topics."""
+
+
+def other_readers(client: Client, group: str, topics: Collection[str]) -> OtherReaders:
     """Returns the other groups that read any of the topics. Groups that the user may not describe are left out."""
 
-    def is_reader(listing: Listing) -> bool:
+    def is_reader(listing: Listing) -> bool | None:
         try:
             read = {each.topic for each in positions_of(client, listing.id, listing.type)}
             found = find_group(client, listing.id) if read.isdisjoint(topics) and listing.state != "Empty" else None
@@ -223,8 +229,13 @@ def other_readers(client: Client, group: str, topics: Collection[str]) -> list[s
                 raise
             return False
         for member in () if found is None else found.members:
-            read.update(member.subscribed, (each.topic for each in member.assignment))
-        return not read.isdisjoint(topics)
+            read.update(member.topics)
+        if not read.isdisjoint(topics):
+            return True
+        return None if found is not None and found.hides_topics else False
 
-    others = [each for each in list_all_groups(client) if each.id != group]
-    return [each.id for each, reads in client.map_by_key(is_reader, others).items() if reads]
+    answers = client.map_by_key(is_reader, [each for each in list_all_groups(client) if each.id != group])
+    return OtherReaders(
+        certain=[each.id for each, reads in answers.items() if reads],
+        possible=[each.id for each, reads in answers.items() if reads is None],
+    )

@@ -11,7 +11,7 @@ from client.cluster import has_cluster_permission
 from client.coordinators import list_completely
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.group_offsets import committed_at, start_offsets_at
-from client.groups import CLASSIC, DEAD, EMPTY, SHARE, Listing, committed, list_groups_at
+from client.groups import DEAD, EMPTY, SHARE, Listing, committed, list_groups_at
 from client.subscriptions import Subscriptions, ask_subscriptions
 from client.topics import find_hidden_topics
 from protocol.acls import Operation
@@ -22,7 +22,6 @@ from protocol.ids import TopicPartition
 TIMEOUT_S: Final = 10.0
 """How long a question waits for a broker. What is still missing then counts as unknown."""
 GROUPS_PER_REQUEST: Final = 500
-_STABLE: Final = "Stable"
 
 _Outcomes = Mapping[str, Mapping[TopicPartition, int | None] | ClientError]
 
@@ -96,11 +95,7 @@ def find_readers(client: Client, topics: Collection[str], *, with_members: bool 
 def _read_members(client: Client, broker: int, listed: Sequence[Listing]) -> Subscriptions:
     running = {each.id: each for each in listed if each.reads_topics and each.state not in (EMPTY, DEAD)}
     found = ask_subscriptions(client, broker, {group: each.type for group, each in running.items()})
-    # A classic group reports its members' topics only while it is stable.
-    return {
-        group: None if each.type == CLASSIC and each.state != _STABLE and not found.get(group) else found.get(group)
-        for group, each in running.items()
-    }
+    return {group: found.get(group) for group in running}
 
 
 def _find_missing_permission(client: Client) -> str | None:

@@ -32,6 +32,8 @@ class GroupState(NamedTuple):
     positions: Mapping[TopicPartition, Position]
     members: Sequence[str] = ()
     has_pending_commit: bool = False
+    hides_topics: bool = False
+    """Whether the group is rebalancing, so that `members` may lack some readers."""
 
 
 class Activity(NamedTuple):

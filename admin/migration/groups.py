@@ -71,6 +71,8 @@ def read_groups(migration: Migration, topics: Collection[str]) -> SourceGroups:
             found.groups[name] = outcome
         elif outcome.members:
             migration.reporter.warn(f"group {name} reads at the source, but has no offsets to copy")
+        elif outcome.hides_topics:
+            migration.reporter.warn(f"group {name} is rebalancing and may read the topics, but has no offsets to copy")
     return found
 
 
@@ -96,7 +98,7 @@ def _read_group(client: Client, listing: Listing, topics: frozenset[str]) -> Gro
         group = None
     members = [] if group is None else list(_list_readers(group, topics, has_positions=bool(positions)))
     is_pending = bool(positions) and group_type != SHARE and bool(stable_offsets(client, name, positions)[1])
-    return GroupState(group_type, positions, members, is_pending)
+    return GroupState(group_type, positions, members, is_pending, group is not None and group.hides_topics)
 
 
 def _list_readers(group: Group, topics: frozenset[str], *, has_positions: bool) -> Iterator[str]:

@@ -192,6 +192,8 @@ def _lag_text(row: Row) -> str:
     if not partitions:
         return "unknown: no committed offsets"
     unknown = sum(each["lag"] is None for each in partitions)
+    if not unknown:
+        return f"at least {row['lag']}; its topics are unknown during the rebalance"
     return f"at least {row['lag']}; not known in {pluralize(unknown, 'partition')}"
 
 
@@ -257,7 +259,7 @@ def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
         "lag_is_whole": total.is_whole,
         **progress_fields(time_lag),
         **_type_fields(group),
-        "members": [_member_row(member) for member in group.members],
+        "members": [_member_row(member, group) for member in group.members],
         "partitions": [
             {
                 **each.partition._asdict(),
@@ -285,14 +287,14 @@ def _type_fields(group: Group) -> Row:
     return {"type": SHARE} if group.type == SHARE else {}
 
 
-def _member_row(member: Member) -> Row:
+def _member_row(member: Member, group: Group) -> Row:
     row: dict[str, object] = {
         "member": member.id,
         "instance": member.instance_id,
         "client": member.client_id,
         "host": member.host,
         "protocol": member.protocol,
-        "partitions": len(member.assignment),
+        "partitions": None if group.hides_topics else len(member.assignment),
     }
     if member.worker is not None:
         row["process"] = member.worker.process_id

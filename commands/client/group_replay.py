@@ -62,9 +62,13 @@ def run(options: argparse.Namespace) -> int:
             _print(f"{queue.topic} has no dead letters of group {options.name} to replay")
             return OK
         warnings = list(describe_overwrites(client, topics))
-        if readers := other_readers(client, options.name, topics):
-            others, read = describe_names(readers, "group"), describe_names(topics, "topic")
+        readers, read = other_readers(client, options.name, topics), describe_names(topics, "topic")
+        if readers.certain:
+            others = describe_names(readers.certain, "group")
             warnings.append(f"the replayed records go to all readers of {read}, including {others}")
+        if readers.possible:
+            others = describe_names(readers.possible, "group")
+            warnings.append(f"{others} may also read {read}: a rebalancing group does not report its topics")
         for warning in warnings:
             _print(f"warning: {warning}")
         if warnings:

@@ -20,6 +20,7 @@ from admin.diagnosis.remedy import as_sentence
 from admin.diagnosis.unowned_partitions import REMEDY
 from admin.diagnosis.unstable_groups import RESTLESS
 from client.advice import command
+from client.groups import REBALANCING
 from client.time_lag import age_text
 from common.quantities import duration_text, pluralize
 from protocol.extensions.group_lag import Progress
@@ -133,7 +134,9 @@ def _describe_state(lag: Lag, facts: GroupFacts) -> str:
     """
     if lag.is_held_back and not lag.has_moved:
         return "all of them are behind an open transaction"
-    if lag.reader is None:
+    if lag.reader is None and facts.members and facts.state in REBALANCING:
+        text = "the assignment is unknown during the rebalance"
+    elif lag.reader is None:
         text = "no member is assigned"
     elif facts.stopped is not UNSET and facts.members.count(lag.reader) == facts.stopped.count(lag.reader):
         return f"assigned to {lag.reader}, which has stopped"
