@@ -118,14 +118,19 @@ class PatternSearches:
                 continue  # The last member that had it has left.
             topics, before = matched - unseen, group.patterns.get(text, NOT_RESOLVED).topics
             new.append(records.pattern_record(group_id, text, topics, search.metadata_offset, now_ms))
-            # A subscription to a new pattern has not bumped the epoch yet, so even an empty result must.
-            is_new |= topics != before or text not in group.patterns
+            # A subscription to a new pattern has not bumped the epoch yet, so even an empty result may have to.
+            is_new |= topics != before or (text not in group.patterns and self._has_given_up_topics(group, text))
             names.add(topics)
             names.remove(before)
         metadata_hash = group.hash_of(frozenset(names), self._topics)
         if is_new or metadata_hash != group.metadata_hash:
             new.append(records.epoch_record(group_id, group.epoch + 1, metadata_hash))
         return CoordinatorResult(None, new)
+
+    def _has_given_up_topics(self, group: ConsumerGroup, pattern: str) -> bool:
+        """Whether the target assignment gives a member with this pattern a topic that it does not name."""
+        members = (each for each in group.members.values() if each.pattern == pattern)
+        return any(set(group.target.get(each.member_id, ())) - self._topics.ids(each.topics) for each in members)
 
 
 class _Search:
