@@ -30,17 +30,21 @@ class ResultRule(NamedTuple):
     """The option with which the user accepts such a result."""
     is_accepted: bool = False
 
-    def reject(self, *problems: str, remedy: str = "") -> None:
+    def reject(self, *problems: str, remedy: str = "", is_written: bool = False) -> None:
         """Raises WrongResultError, or prints each problem as a warning if the user has accepted such a result.
 
         Does nothing if there are no problems. `remedy` says how to get the right result, and is shown only in the
-        error. Each text is one line without a final period, and is escaped here.
+        error. Each text is one line without a final period, and is escaped here. `is_written` means that the command
+        has written everything, so the error must not suggest running it again.
         """
         if self.is_accepted:
             warn(*problems)
         elif problems:
             lines = [_end_sentence(escape(each)) for each in (*problems, remedy) if each]
-            lines.append(f"To accept this result, add {self.option}.")
+            if is_written:
+                lines.append(f"With other input, {self.option} accepts such a result.")
+            else:
+                lines.append(f"To accept this result, add {self.option}.")
             raise WrongResultError("\n".join(lines))
 
 

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-SIGNATURE_BYTES_MAX: Final = 16
+_TAR_OFFSET: Final = 257
+_TAR_SIGNATURES: Final = (b"ustar\x0000", b"ustar  \0")
+"""The signatures of POSIX and GNU. They follow the name and the attributes of the archive's first file."""
+SIGNATURE_BYTES_MAX: Final = _TAR_OFFSET + len(_TAR_SIGNATURES[0])
 
 
 class BinaryFormat(NamedTuple):
@@ -44,4 +47,6 @@ _SIGNATURES: Final = {
 
 def find_binary_format(start: bytes) -> BinaryFormat | None:
     """Returns the format of a file that begins with `start`, or None if it has no known signature."""
+    if start.startswith(_TAR_SIGNATURES, _TAR_OFFSET):
+        return BinaryFormat("a tar archive", _UNPACK)
     return next((each for signature, each in _SIGNATURES.items() if start.startswith(signature)), None)

@@ -18,7 +18,7 @@ from commands.connecting.caller import detect_caller
 from commands.connecting.target import Target
 from commands.examples import CommandParser
 from commands.terminal.questions import NotConfirmedError
-from commands.terminal.stdio import give_up_output, prepare
+from commands.terminal.stdio import flush_before_error, give_up_output, prepare, writing_output
 from common.escaping import escape_lines
 from common.exits import FAILED, UNUSABLE
 
@@ -50,11 +50,10 @@ def run_parsed(name: str, options: argparse.Namespace, run: Run) -> int:
 
 def _run(options: argparse.Namespace, run: Run, target: Target) -> int:
     try:
-        code = run(options)
-        sys.stdout.flush()
-        return code
+        with writing_output():
+            return run(options)
     except ClientError as error:
-        sys.stdout.flush()
+        flush_before_error()
         text = with_remedy(error)
         if isinstance(error, UnknownNameError) and target.config and not text.endswith(NONE):
             # A cluster hides resources from users without the Describe permission.

@@ -32,19 +32,28 @@ from commands.records.options import (
     record_format,
 )
 from commands.records.record_checks import RecordChecks
-from commands.records.scanner import Source, TruncatedInputError, check_scannable, line_records, records
+from commands.records.scanner import (
+    Source,
+    TruncatedInputError,
+    check_scannable,
+    has_short_delimiter,
+    line_records,
+    records,
+)
 from commands.records.size_limits import REQUEST_BYTES_MAX, SizeLimits
 from commands.records.stoppable_input import StoppableInput
 from commands.records.template import Part, TemplateError, unescape
-from commands.records.text_input import as_utf8, lines_of
+from commands.records.text_input import as_utf8, lines_of, reject_binary
 from commands.records.topic_settings import TopicSettings
 from commands.records.writer import Writer
 from commands.result_rule import add_force
 from commands.schemas.options import add_encoding, wants_encoding
 from commands.terminal.progress import progress
 from commands.terminal.rows import show, warn
+from commands.terminal.stdio import writing_output
 from common.escaping import escape
 from common.exits import OK, SIGNALLED
+from common.file_signatures import SIGNATURE_BYTES_MAX
 from common.quantities import INT_MAX, LONG_MAX, is_whole_number, pluralize
 from protocol.errors import ErrorCode
 
@@ -116,7 +125,7 @@ def produce(options: argparse.Namespace) -> int:
         client.retry(client.reach_a_node)  # librdkafka would retry forever, without giving the reason.
         records = _records(options, source)
         topic_settings = TopicSettings(client)
-        expiry = ExpiryCheck(topic_settings, options.result_rule)
+        expiry = ExpiryCheck(client, topic_settings, options.result_rule)
         report = DeliveryReport(expiry.oldest_kept_ms, has_acks=settings.get("acks") != "0")
         with Writer(settings, report.count) as writer:
             destinations = Destinations(client, writer, options, settings, topic_settings, expiry)
@@ -127,9 +136,10 @@ def produce(options: argparse.Namespace) -> int:
                     _finish(writer, source, report, options)
                 if report.failed and writer.stopped_by is None:
                     raise ClientError(report.describe_failure())
-    stopped_by = writer.stopped_by or (None if source is None else source.signal)
+                stopped_by = writer.stopped_by or (None if source is None else source.signal)
+                if stopped_by is None:
+                    expiry.reject_expired(report.find_expired())
     if stopped_by is None:
-        expiry.reject_expired(report.find_expired())
         return OK
     if report.failed:
         print(f"barnabas: {report.describe_failure()}", file=sys.stderr)
@@ -153,7 +163,8 @@ def _finish(writer: Writer, source: StoppableInput | None, report: DeliveryRepor
     """Waits for the queued records, and prints where the records went."""
     writer.flush(is_stopping=source is not None and source.signal is not None)
     if rows := list(report.rows()):
-        show(rows, COLUMNS, output_format(options))
+        with writing_output():
+            show(rows, COLUMNS, output_format(options))
 
 
 class Destinations:
@@ -280,6 +291,9 @@ def _read_records(
         yield from (ProducerRecord(os.fsencode(value)) for value in options.values)
         return
     if isinstance(options.format, tuple):
+        if has_short_delimiter(options.format):
+            # Waiting for more than the first read would delay the first record of a pipe.
+            reject_binary(source.peek(SIGNATURE_BYTES_MAX), options.result_rule)
         yield from records(options.format, source)
         return
     has_json_values = bool(encoder and encoder.value and options.key_separator is None)

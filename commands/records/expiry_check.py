@@ -6,17 +6,22 @@ may have arrived late. Those get a warning. The result rule applies in two cases
 
 - The first record is older still, so it comes from somewhere that keeps more than this topic. This is known before
   anything is written to the topic.
-- All records of a partition have expired, so no newer record keeps their segment. This is known only at the end.
+- All records written to a partition have expired, and it has no newer record either. This is known only at the end.
+  Retention deletes only from the start of a log, so a newer record also keeps those that are written after it.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Final
 
+from client.client import Client
+from client.errors import ClientError
+from client.offsets import UNKNOWN, list_offsets
 from commands.records.selection import describe_partitions
-from commands.records.topic_settings import EXPIRY_KEYS, TopicSettings
+from commands.records.topic_settings import EXPIRY_KEYS, TIMEOUT_S, TopicSettings
 from commands.result_rule import ResultRule
 from commands.terminal.rows import warn
 from protocol.ids import TopicPartition
@@ -26,7 +31,8 @@ CHECK_MARGIN_MS: Final = 3_600_000
 
 
 class ExpiryCheck:
-    def __init__(self, settings: TopicSettings, rule: ResultRule) -> None:
+    def __init__(self, client: Client, settings: TopicSettings, rule: ResultRule) -> None:
+        self._client = client
         self._settings = settings
         self._rule = rule
         self._reported: set[str] = set()
@@ -51,12 +57,20 @@ class ExpiryCheck:
 
     def reject_expired(self, partitions: Collection[TopicPartition]) -> None:
         """Applies the result rule to the partitions in which all written records have expired."""
-        if partitions:
+        if unprotected := set(partitions) - self._find_with_newer_record(partitions):
             self._rule.reject(
-                f"All records that were written to {describe_partitions(partitions)} have already expired, and the "
+                f"All records that were written to {describe_partitions(unprotected)} have already expired, and the "
                 "next retention check can delete them",
-                remedy="Raise the topic's retention.ms at once, or copy them again with --new-timestamps",
+                remedy="The whole input has been written. To keep those records, raise retention.ms at once",
+                is_written=True,
             )
+
+    def _find_with_newer_record(self, partitions: Collection[TopicPartition]) -> set[TopicPartition]:
+        """Returns the partitions that are known to have a record within the retention."""
+        times = {each: int(self.oldest_kept_ms[each.topic]) for each in partitions}
+        with suppress(ClientError), self._client.timeout(TIMEOUT_S):
+            return {each for each, found in list_offsets(self._client, times).items() if found.offset != UNKNOWN}
+        return set()
 
     def _read_limits(self, topic: str) -> tuple[float, float]:
         """Returns the timestamps below which a record has expired, and below which a first record is refused."""

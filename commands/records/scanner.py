@@ -36,6 +36,8 @@ RECORD_BYTES_MAX: Final = 1 << 27
 fill the memory.
 """
 SHOWN_MAX: Final = 40
+SHORT_DELIMITER_BYTES: Final = 3
+"""A delimiter up to this length is likely to occur by chance in a binary file."""
 _SIZES: Final = {text: size for size, text in SIZE_OF.items()}
 
 
@@ -171,6 +173,13 @@ def check_scannable(parts: Sequence[Part]) -> None:
     if all(isinstance(part, Text) for part in parts):
         raise TemplateError("there is no such format: use csv, json, jsonl, or fields as in '%k %v\\n'")
     _steps(parts)
+
+
+def has_short_delimiter(parts: Sequence[Part]) -> bool:
+    """Whether the template would cut binary data at arbitrary places. One with a size field is made for such data."""
+    if any(isinstance(part, Field) and _is_size_field(part) for part in parts):
+        return False
+    return any(isinstance(part, Text) and len(part.text) <= SHORT_DELIMITER_BYTES for part in parts)
 
 
 def _is_size_field(field: Field) -> bool:

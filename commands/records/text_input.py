@@ -9,7 +9,7 @@ from typing import Final, Protocol
 from client.errors import ClientError
 from commands.records.scanner import RECORD_BYTES_MAX, Source, take_buffered
 from commands.result_rule import ResultRule
-from common.file_signatures import SIGNATURE_BYTES_MAX, BinaryFormat, find_binary_format
+from common.file_signatures import SIGNATURE_BYTES_MAX, find_binary_format
 from common.text_encoding import MARKED, detect_encoding
 
 
@@ -31,8 +31,7 @@ def as_utf8(stream: Stream, charset: str | None, *, is_text: bool, rule: ResultR
     Raises ClientError for a known binary file format. Plain lines may be binary, so for them `rule` can accept it.
     """
     start = stream.peek_line(SIGNATURE_BYTES_MAX)
-    if binary := find_binary_format(start):
-        _reject_binary(binary, None if is_text else rule)
+    reject_binary(start, None if is_text else rule)
     encoding: str = detect_encoding(start)
     # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
     is_marked = encoding in MARKED and (is_text or start[0] != 0)
@@ -44,7 +43,11 @@ def as_utf8(stream: Stream, charset: str | None, *, is_text: bool, rule: ResultR
     return stream if encoding == "utf-8" else _Transcoder(stream, encoding)
 
 
-def _reject_binary(binary: BinaryFormat, rule: ResultRule | None) -> None:
+def reject_binary(start: bytes, rule: ResultRule | None) -> None:
+    """Raises ClientError if an input that begins with `start` has a known binary format, unless `rule` accepts it."""
+    binary = find_binary_format(start)
+    if binary is None:
+        return
     problem = f"The input is {binary.name}, and not lines of text"
     remedy = binary.remedy or "To write a whole file as one record, use `-f %v`"
     if rule is None:

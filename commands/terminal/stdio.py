@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from client.errors import ClientError
+
+_NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
 
 def prepare() -> None:
@@ -24,3 +32,23 @@ def prepare() -> None:
 def give_up_output() -> None:
     """Discards further output after a broken pipe (`| head`), so that the interpreter does not complain at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+
+@contextmanager
+def writing_output() -> Iterator[None]:
+    """Flushes standard output at the end. Raises ClientError if there is no space for what the block has written."""
+    try:
+        yield
+        sys.stdout.flush()
+    except OSError as error:
+        if error.errno not in _NO_SPACE:
+            raise
+        raise ClientError(f"{error.filename or 'The output'} cannot be written: {error.strerror}") from None
+
+
+def flush_before_error() -> None:
+    """Flushes standard output, or discards it if that fails, so that the command can still report its error."""
+    try:
+        sys.stdout.flush()
+    except OSError:
+        give_up_output()

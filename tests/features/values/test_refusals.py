@@ -1,7 +1,10 @@
 """`produce` and the console refuse records that the stored ones show to be wrong, and no others."""
 
+import gzip
 import os
 import re
+import sys
+import tarfile
 import time
 import zlib
 
@@ -10,7 +13,7 @@ import pytest
 from admin.stored_records import find_other_partitioner
 from client.produce import partition_for_key
 from protocol.records.record import Record
-from tests.features.values.tools import send
+from tests.features.values.tools import new_name, send
 from tests.features.values.topics import fill_plainly
 
 DAY_MS = 86_400_000
@@ -103,7 +106,8 @@ def test_numbers_that_look_like_schema_ids_stop_nothing(tools):
 
 
 def test_a_copy_fails_unless_a_newer_record_keeps_its_expired_ones(tools):
-    copy = tools.new_topic(config={"retention.ms": str(7 * DAY_MS), "segment.ms": str(7 * DAY_MS)})
+    config = {"retention.ms": str(7 * DAY_MS), "segment.ms": str(7 * DAY_MS)}
+    copy, live = tools.new_topic(config=config), tools.new_topic(config=config)
 
     def lines(*ages_in_days):
         times = (int(time.time() * 1000) - days * DAY_MS for days in ages_in_days)
@@ -111,10 +115,14 @@ def test_a_copy_fails_unless_a_newer_record_keeps_its_expired_ones(tools):
 
     tools.produce_lines(copy, lines(15), code=1)
     assert "older than the retention.ms" in tools.warnings and tools.broker.records(copy) == []
-    tools.produce_lines(copy, lines(15), "--new-timestamps")
+    tools.produce_lines(live, lines(15), "--new-timestamps")
     assert tools.warnings == ""
+    tools.produce_lines(live, lines(8))
+    assert "older than the retention.ms" in tools.warnings and "All records" not in tools.warnings
     tools.produce_lines(copy, lines(13, 8), code=1)
     assert f"All records that were written to {copy}-0 have already expired" in tools.warnings
+    assert "The whole input has been written" in tools.warnings and "again can duplicate them" in tools.warnings
+    assert "add --force" not in tools.warnings and "copy them again" not in tools.warnings
     for days in (15, 8):
         tools.produce_lines(copy, lines(days), "--force")
         assert "warning: All records" in tools.warnings
@@ -179,3 +187,47 @@ def test_data_that_is_certain_not_to_be_decoded_fails_a_read_with_an_end(tools, 
         for accepting in (["-e", "--allow-partial"], ["-n", 2]):
             tools.run("consume", topic, *options, *accepting)
             assert "Some records are not decoded" in tools.warnings
+
+
+def test_no_short_delimiter_cuts_a_binary_file(tools, tmp_path):
+    topic, file, data = tools.new_topic(), tmp_path / "input", gzip.compress(b"a b\n" * 9, mtime=0)
+    file.write_bytes(data)
+    for format in (r"%v\n", r"%k %v\r\n", r"%v\x00", "%k,%v"):
+        tools.run("produce", topic, "--file", file, "-f", format, code=1)
+        assert "compressed with gzip" in tools.warnings
+    for format in ("%v", "%v<end>"):
+        tools.run("produce", topic, "--file", file, "-f", format)
+    file.write_bytes(b"%d %b\n" % (len(data), data))
+    tools.run("produce", topic, "--file", file, "-f", r"%V %v\n")
+    assert [each.value for each in tools.broker.records(topic)] == [data] * 3
+    file.write_bytes(data)
+    tools.run("produce", topic, "--file", file, "-f", r"%v\n", "--force")
+    assert "warning: The input is compressed with gzip" in tools.warnings
+
+
+@pytest.mark.parametrize("tar_format", [tarfile.GNU_FORMAT, tarfile.PAX_FORMAT])
+def test_a_tar_file_is_not_cut_into_lines(tools, tmp_path, tar_format):
+    with tarfile.open(tmp_path / "input", "w", format=tar_format) as archive:
+        archive.add(__file__, "lines")
+    for options in ([], ["-f", r"%v\n"], ["-f", "csv"]):
+        tools.run("produce", tools.new_topic(), "--file", tmp_path / "input", *options, code=1)
+        assert "The input is a tar archive" in tools.warnings
+
+
+@pytest.mark.skipif(not os.path.exists("/dev/full"), reason="no /dev/full")
+def test_a_full_disk_is_an_error_that_loses_no_record(tools, monkeypatch):
+    topic, group = tools.new_topic(), new_name()
+
+    def run_on_full_disk(*words, **options):
+        with open("/dev/full", "w") as full, monkeypatch.context() as patch:
+            patch.setattr(sys, "stdout", full)
+            tools.run(*words, code=1, **options)
+        assert "The output cannot be written: No space left on device" in tools.warnings
+
+    run_on_full_disk("produce", topic, "1")
+    assert "1 record was acknowledged" in tools.warnings
+    run_on_full_disk("sql", f"from {topic}")
+    for options in ([], ["-f", "csv"], ["-g", group], ["-q", queue := new_name()]):
+        run_on_full_disk("consume", topic, "-e", *options)
+    assert tools.consume_values(topic, "-e", "-g", group) == tools.consume_values(topic, "-n", 1, "-q", queue) == [1]
+    run_on_full_disk("group", "export", group, has_registry=False)
