@@ -21,6 +21,7 @@ from client.offsets import leaders
 from client.topics import topic_names
 from commands.arguments import client_of, output_format, usage_error
 from commands.connecting.library_settings import library_settings
+from commands.records.deleted_offsets import describe_deleted_start, describe_deleted_unread
 from commands.records.file_options import add_output, check_file_options
 from commands.records.open_transactions import ALL_TIMES, TransactionWait, add_transaction_wait
 from commands.records.options import CSV, JSON, add_client, merge_properties, record_format
@@ -201,6 +202,8 @@ def _consume_partitions(options: argparse.Namespace) -> int:
                 last.warn_of_guesses()
         else:
             starts = resolve_offsets(client, partitions, start, reads_committed=reads_committed and not waits_first)
+            if start.kind is OffsetSpecKind.OFFSET:
+                _reject_deleted(describe_deleted_start(start.value, starts, bounds.offsets), options)
             if waits_first and options.num is None:  # The N records may all lie before the transaction.
                 bounds = _after_transactions(wait, bounds, starts)
         unread = {each: offset for each, offset in starts.items() if offset < bounds.offsets.get(each, offset + 1)}
@@ -222,6 +225,13 @@ def _consume_partitions(options: argparse.Namespace) -> int:
     return _exit_code(reading, output, options, problems)
 
 
+def _reject_deleted(problems: list[str], options: argparse.Namespace) -> None:
+    if options.until is None or options.num is not None:  # Such a read promises no whole result.
+        warn(*problems)
+    else:
+        options.result_rule.reject(*problems, remedy="To read what is left, begin with -o start")
+
+
 def _consume_in_group(options: argparse.Namespace) -> int:
     from commands.connecting.librdkafka import translate_properties
     from commands.records.bounded_read_loop import BoundedReadLoop
@@ -234,19 +244,25 @@ def _consume_in_group(options: argparse.Namespace) -> int:
     selection = Selection(options.topics, None, is_regex=options.regex)
     output = _output(options, selection)
     with client_of(options) as client:
-        bounds = _bounds(client, _partitions(client, selection), options)
+        partitions = _partitions(client, selection)
+        bounds = _bounds(client, partitions, options)
         client.retry(client.reach_a_node)  # librdkafka would retry forever, without giving the reason.
         if _is_queue(client, options.group):
             usage_error(options, "that group is a share group: take its records with --queue in place of --group")
         client.warn_if_no_coordinator(options.group)
+        warn(*describe_deleted_unread(client, options.group, partitions))  # The next run could do no better.
         client.close()  # Its connections would be idle. It connects again if it is needed.
         # The group's next run continues at the transaction, so no record is lost.
         wait = _transaction_wait(client, ResultRule(is_accepted=True), options, bounds, settings)
-        source = GroupConsumer({**settings, "topic.blacklist": selection.passed_over}, selection.subscription)
+        source = GroupConsumer({**settings, "topic.blacklist": selection.passed_over}, selection.subscription, client)
         reading = BoundedReadLoop(
             source, bounds, wait, output.print_records, options.num, has_one_topic=selection.has_one_topic
         )
         _read(reading, output)
+    if source.has_empty_assignment and not reading.is_cut_short:
+        warn(
+            f"Group {options.group} has assigned no partition to this command, because its other members have them all"
+        )
     return _exit_code(reading, output, options, _describe_gaps(reading))
 
 
@@ -300,7 +316,7 @@ def _is_queue(client: Client, group: str) -> bool:
 
 def _consume_queue(options: argparse.Namespace) -> int:
     from client.share_consumer import Acknowledgement
-    from commands.records.queue_isolation import AbortedFilter, share_isolation_command
+    from commands.records.queue_isolation import AbortedFilter, HeldRecords, share_isolation_command
     from commands.records.share_read_loop import QueueOptions, ShareReadLoop, ensure_share_group
 
     if options.partitions or options.offset not in (None, START, END) or options.until not in (None, END):
@@ -322,9 +338,12 @@ def _consume_queue(options: argparse.Namespace) -> int:
     outcome = Acknowledgement[(options.ack or "accept").upper()]
     queue = QueueOptions(options.queue, {each.topic for each in partitions}, outcome, options.until is not None)
     client = client_of(options, TIMES)
-    with AbortedFilter(client, options.queue) as aborted:
+    with AbortedFilter(client, options.queue, options.result_rule, options.transaction_wait_s) as aborted:
         if settings["isolation.level"] == READ_COMMITTED:
             queue = queue._replace(is_aborted=aborted.is_aborted)
+        if options.until is not None:
+            held = HeldRecords(client, options.queue, partitions, options.transaction_wait_s)
+            queue = queue._replace(await_held_records=held.wait)
         reading = ShareReadLoop(client, queue, output.print_records, options.num)
         _read(reading, output)
     return _exit_code(reading, output, options, [])

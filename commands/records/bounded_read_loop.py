@@ -146,7 +146,8 @@ class BoundedReadLoop(ReadLoop[PartitionSource]):
             return False
         self._find_future_ends()
         assigned = self._source.assignment()
-        if assigned is None:
+        # Until an end in the future, a member without partitions may still get some.
+        if assigned is None or (not assigned and self._bounds.find_later is not None):
             return False
         if self._bounds.are_written and self._has_caught_up and now_s > self._checks_stuck_next_s:
             self._checks_stuck_next_s = now_s + STUCK_INTERVAL_S

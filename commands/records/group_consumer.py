@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
@@ -9,6 +10,8 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
 
 from admin.columns import MessageRecords
+from client.any_group import find_group
+from client.client import Client
 from client.errors import ClientError
 from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn_of_error
 from commands.records.record_source import EndOfPartition, FailureKind, Polled, ReadFailure, ReadRefusedError
@@ -19,11 +22,18 @@ if TYPE_CHECKING:
     import confluent_kafka
 
 MESSAGES_MAX: Final = 1000
+DESCRIBE_INTERVAL_S: Final = 1.0
+DESCRIBE_TIMEOUT_S: Final = 3.0
 
 
 class GroupConsumer:
-    def __init__(self, settings: Mapping[str, Any], subscription: Sequence[str]) -> None:
-        """Joins the group that the librdkafka `settings` name. The caller must call `close`."""
+    def __init__(self, settings: Mapping[str, Any], subscription: Sequence[str], client: Client | None = None) -> None:
+        """Joins the group that the librdkafka `settings` name. The caller must call `close`.
+
+        Under group.protocol=consumer, librdkafka does not report an empty assignment. `client` is used to look it up.
+        """
+        self._client = client if settings.get("group.protocol", "").lower() == "consumer" else None
+        self._describes_next_s = time.monotonic() + DESCRIBE_INTERVAL_S
         self._library = library()
         self._group: str = settings["group.id"]
         self._found: deque[Polled | ClientError] = deque()
@@ -31,12 +41,15 @@ class GroupConsumer:
         """The authentication or authorization failure that the error callback has reported."""
         self._assigned: set[TopicPartition] = set()
         """It is empty if the assignment must be read from librdkafka again."""
+        self.has_empty_assignment = False
+        """Whether the latest rebalance has finished, and has given this member no partition."""
+        self._has_joined = False
         self._at_end: dict[TopicPartition, int] = {}
         own = {"enable.auto.offset.store": False, "enable.partition.eof": True, "error_cb": self._on_error}
         with as_client_errors():
             self._consumer: confluent_kafka.Consumer = self._library.Consumer({**settings, **own})
             try:
-                self._consumer.subscribe(list(subscription), on_assign=self._forget, on_revoke=self._forget)
+                self._consumer.subscribe(list(subscription), on_assign=self._on_assign, on_revoke=self._on_revoke)
             except BaseException:
                 self._consumer.close()
                 raise
@@ -67,7 +80,8 @@ class GroupConsumer:
     def assignment(self) -> Set[TopicPartition] | None:
         if not self._assigned:
             self._assigned = {TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()}
-        return self._assigned or None
+        self.has_empty_assignment = not self._assigned and (self._has_joined or self._is_described_as_idle())
+        return self._assigned if self._assigned or self.has_empty_assignment else None
 
     def ends(self) -> Mapping[TopicPartition, EndOfPartition]:
         return {each: self._end_at(each, offset) for each, offset in self._at_end.items()}
@@ -78,6 +92,19 @@ class GroupConsumer:
 
     def discover_partitions(self) -> None:
         """Does nothing, because the group assigns new partitions."""
+
+    def _is_described_as_idle(self) -> bool:
+        """Whether the coordinator says that the group is stable, and that this member has no partitions."""
+        if self._client is None or time.monotonic() < self._describes_next_s:
+            return False
+        group = None
+        with suppress(ClientError), self._client.timeout(DESCRIBE_TIMEOUT_S):
+            group = find_group(self._client, self._group)
+        self._describes_next_s = time.monotonic() + DESCRIBE_INTERVAL_S
+        if group is None or group.state != "Stable":
+            return False
+        member_id = self._consumer.memberid()
+        return any(each.id == member_id and not (each.assignment or each.target) for each in group.members)
 
     def _fetch(self, timeout_s: float) -> None:
         # librdkafka waits until it has the requested number of messages.
@@ -126,8 +153,15 @@ class GroupConsumer:
         else:
             warn_of_error(error)
 
-    def _forget(self, _: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
-        """librdkafka's callback for a rebalance."""
+    def _on_assign(self, _: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
+        self._has_joined = True
+        self._forget(partitions)
+
+    def _on_revoke(self, _: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
+        self._has_joined = False
+        self._forget(partitions)
+
+    def _forget(self, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
         self._assigned = set()
         for each in partitions:
             self._at_end.pop(TopicPartition(each.topic, each.partition), None)

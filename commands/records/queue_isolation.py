@@ -1,4 +1,4 @@
-"""Keeps `consume --queue` from printing records of aborted or open transactions.
+"""Keeps `consume --queue` from printing records of aborted or open transactions, and from ending unnoticed at one.
 
 A queue's isolation level is a setting of its share group, which also applies to the group's other workers. So the
 command does not change it. If the group has not set one, the command looks up the outcome of each transaction itself,
@@ -9,29 +9,36 @@ from __future__ import annotations
 
 import time
 from bisect import bisect_right
+from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import Final
 
 from admin.columns import Records
 from client.advice import command
+from client.any_group import positions_of
 from client.client import Client
 from client.configs import DEFAULT, GROUP, Resource, describe_configs
 from client.errors import ClientError
+from client.groups import SHARE
+from client.offsets import offsets_at
 from client.range_reader import Missing, RangeReader, damage_error
 from client.reader import FetchConfig
+from commands.records.open_transactions import TransactionWait
+from commands.result_rule import ResultRule
+from protocol.constants import LATEST
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SHARE_ISOLATION: Final = "share.isolation.level"
-WAIT_S: Final = 10.0
-"""How long to wait for an open transaction. The records are locked meanwhile, and a lock lasts 30 s by default."""
 STALL_S: Final = 30.0
 _LAST_OFFSET: Final = 1 << 62
 
 
 class AbortedFilter:
-    def __init__(self, client: Client, group: str) -> None:
+    def __init__(self, client: Client, group: str, rule: ResultRule, wait_s: float) -> None:
+        """`wait_s` is how long to wait for an open transaction. Its records are locked meanwhile."""
         self._client, self._group = client, group
+        self._rule, self._wait_s = rule, wait_s
         self._reader = RangeReader(client, FetchConfig(max_wait_ms=100, is_committed=True, prefetches=False), STALL_S)
         self._known: dict[TopicPartition, tuple[range, list[range]]] = {}
         """For each partition, the offsets that the latest fetch has covered, and those of its committed batches."""
@@ -42,20 +49,28 @@ class AbortedFilter:
     def __exit__(self, *details: object) -> None:
         self._reader.__exit__(*details)
 
-    def is_aborted(self, records: Records) -> bool:
-        """Whether records of one batch must be left out. Raises ClientError if their transaction stays open."""
+    def is_aborted(self, records: Records, is_stopping: Callable[[], bool]) -> bool | None:
+        """Whether records of one batch must be left out.
+
+        If their transaction stays open, the result rule decides between ClientError and a result of None.
+        """
         if not records.is_transactional or self._has_own_level:
             return False
         where, offset = records.partition, records.offsets()[0]
         if where not in self._known or offset not in self._known[where][0]:
-            self._known[where] = self._fetch(where, offset)
+            fetched = self._fetch(where, offset, is_stopping)
+            if fetched is None:
+                return None
+            self._known[where] = fetched
         committed = self._known[where][1]
         at = bisect_right(committed, offset, key=lambda each: each.start)
         return not (at and offset in committed[at - 1])
 
-    def _fetch(self, where: TopicPartition, offset: int) -> tuple[range, list[range]]:
-        until_s = time.monotonic() + WAIT_S
-        while True:
+    def _fetch(
+        self, where: TopicPartition, offset: int, is_stopping: Callable[[], bool]
+    ) -> tuple[range, list[range]] | None:
+        until_s = time.monotonic() + self._wait_s
+        while not is_stopping():
             (part,) = self._reader.read_first_parts({where: range(offset, _LAST_OFFSET)})
             if part.missing is not Missing.BEYOND_END:
                 try:
@@ -63,19 +78,51 @@ class AbortedFilter:
                 except DecodeError as error:
                     raise damage_error(part.fetched, error) from None
             if time.monotonic() > until_s:
-                raise ClientError(
-                    f"An open transaction holds back records of {where}. To make the queue wait for it, run "
-                    f"`{share_isolation_command(self._group)}`. To get them now, add --read-uncommitted"
+                self._rule.reject(
+                    f"An open transaction holds back records of {where}, so the read of the queue ends here",
+                    remedy=f"To make the queue wait for it, run `{share_isolation_command(self._group)}`. "
+                    "--read-uncommitted gets the records now, and --transaction-wait lengthens the wait",
                 )
+                break
+        return None
 
     @cached_property
     def _has_own_level(self) -> bool:
-        resource = Resource(GROUP, self._group)
-        try:
-            entries = describe_configs(self._client, [resource], keys=[SHARE_ISOLATION])[resource]
-        except ClientError:  # A worker needs no DescribeConfigs.
-            return False
-        return any(each.config_source != DEFAULT for each in entries)
+        return bool(_read_own_level(self._client, self._group))
+
+
+class HeldRecords:
+    """The records that an open transaction keeps from a read_committed share group when a read begins.
+
+    Fetches return nothing at such a transaction, just as they do when the queue is empty.
+    """
+
+    def __init__(self, client: Client, group: str, partitions: Collection[TopicPartition], wait_s: float) -> None:
+        # The group's next run continues at the transaction, so no record is lost.
+        self._wait = TransactionWait(client, ResultRule(is_accepted=True), wait_s)
+        self._held: dict[TopicPartition, range] = {}
+        ends = offsets_at(client, partitions, LATEST)
+        stable = offsets_at(client, partitions, LATEST, isolation=1)
+        blocked = [each for each in partitions if stable[each] < ends[each]]
+        if blocked and _read_own_level(client, group) in ("read_committed", None):
+            starts = {each: position.offset for each, position in positions_of(client, group, SHARE).items()}
+            self._held = {each: range(max(stable[each], starts.get(each, 0)), ends[each]) for each in blocked}
+
+    def wait(self, is_stopping: Callable[[], bool]) -> bool:
+        """Waits once for the transactions, and warns of those that stay open. Returns whether more can be read."""
+        held, self._held = self._held, {}
+        ends = self._wait.find_ends(held, is_stopping)
+        return any(ends[each] > offsets.start for each, offsets in held.items())
+
+
+def _read_own_level(client: Client, group: str) -> str | None:
+    """Returns the isolation level that is set for the group: "" if there is none, and None if that is unknown."""
+    resource = Resource(GROUP, group)
+    try:
+        entries = describe_configs(client, [resource], keys=[SHARE_ISOLATION])[resource]
+    except ClientError:  # A worker needs no DescribeConfigs.
+        return None
+    return next(((each.value or "").lower() for each in entries if each.config_source != DEFAULT), "")
 
 
 def share_isolation_command(group: str) -> str:

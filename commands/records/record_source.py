@@ -63,7 +63,7 @@ class PartitionSource(RecordSource, Protocol):
     """A source that reads whole partitions in the order of their offsets."""
 
     def assignment(self) -> Set[TopicPartition] | None:
-        """Returns the partitions that are read, or None while a group has assigned none."""
+        """Returns the partitions that are read, or None while a member waits for its assignment."""
 
     def ends(self) -> Mapping[TopicPartition, EndOfPartition]:
         """Returns the partitions in which the consumer is at the end."""

@@ -104,6 +104,8 @@ def test_groups_and_transactions_without_a_coordinator_are_not_taken_for_missing
         assert run_line(f"txn describe {json.loads(done.out)['id']}", bootstrap).code == 0
         available = json.loads(run_line("group list", bootstrap).out)["group"]
         assert len(rows_of(bootstrap, f"group export {available}")) == 1
+        done = run_line(f"group export --allow-partial --command-config {impatient}", bootstrap)
+        assert (done.code, json.loads(done.out)["group"]) == (0, available) and "warning: " in done.errors
 
         done = run_line("cluster dirs", bootstrap)
         assert (done.code, json.loads(done.out)["broker"]) == (1, 1) and "broker 2: It is down" in done.errors

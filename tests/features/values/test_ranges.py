@@ -3,12 +3,15 @@
 import json
 import re
 import sys
+import threading
 import time
+from contextlib import closing
 from html import unescape
 from unittest.mock import Mock
 
 import pytest
 
+from admin import offset_export
 from admin.records import CREATE_TIME, LOG_APPEND_TIME
 from client.addresses import parse_addresses
 from client.client import Client
@@ -20,6 +23,7 @@ from protocol.ids import TopicPartition
 from tests.features.values.tools import new_name, parse_pairs
 from tests.features.values.topics import TOPICS, fill_plainly, send
 from tests.support.kafka_commands import Commands
+from tests.support.librdkafka import group_consumer
 from tests.support.waiting import DEADLINE_S, NEVER_S, wait_until
 
 
@@ -139,14 +143,15 @@ def test_aborted_records_are_left_out_unless_they_are_asked_for(tools):
         assert (tools.consume_values(topic, "-n", 2, "-q", group), tools.warnings) == (values, "")
 
 
-def test_a_queue_prints_no_record_of_an_open_transaction(tools, monkeypatch):
+def test_a_queue_prints_no_record_of_an_open_transaction(tools):
     topic, group = timed(tools, 1), new_name()
     with tools.stock_producer(is_transactional=True) as client:
         client.begin_transaction()
         send(client, topic, numbered(2))
-        with monkeypatch.context() as patch:
-            patch.setattr("commands.records.queue_isolation.WAIT_S", 0)
-            assert tools.run("consume", topic, "-n", 2, "-q", group, "-f", "%v", code=1) == "1"
+        now = ("--transaction-wait", "0s")
+        assert tools.consume_values(topic, "-e", "-q", group, "--allow-partial", *now) == [1]
+        assert "warning: An open transaction holds back records" in tools.warnings
+        assert tools.run("consume", topic, "-n", 2, "-q", new_name(), "-f", "%v", *now, code=1) == "1"
         assert "share.isolation.level=read_committed" in tools.warnings and "--read-uncommitted" in tools.warnings
         client.commit_transaction()
     assert tools.consume_values(topic, "-n", 1, "-q", group) == [2]
@@ -215,6 +220,86 @@ def test_a_read_waits_for_the_committed_records_behind_a_transaction(tools, monk
         else:
             assert tools.consume_values(topic, "-e", *options, *wait) == [1, 3]
     assert tools.warnings == ""
+
+
+def test_a_read_committed_queue_waits_for_the_records_behind_a_transaction(tools, monkeypatch):
+    topic, group = timed(tools, 1), new_name()
+    tools.broker.configure_group(group, {"share.isolation.level": "read_committed"})
+    with tools.stock_producer(is_transactional=True) as client:
+        client.begin_transaction()
+        send(client, topic, numbered(2))
+        fill_plainly(tools, topic, numbered(3))
+        assert tools.consume_values(topic, "-e", "-q", group, "--transaction-wait", "0s") == [1]
+        assert f"warning: An open transaction holds back committed records of {topic}-0" in tools.warnings
+
+        def abort_once_found(search, part, find=open_transactions.CommitSearch.finds_commit):
+            client.abort_transaction(DEADLINE_S)
+            return find(search, part)
+
+        monkeypatch.setattr(open_transactions.CommitSearch, "finds_commit", abort_once_found)
+        assert tools.consume_values(topic, "-e", "-q", group, "--transaction-wait", f"{NEVER_S}s") == [3]
+    assert tools.warnings == ""
+
+
+def test_records_that_were_deleted_before_a_read_are_reported(tools, monkeypatch):
+    monkeypatch.setattr("commands.records.deleted_offsets.TIMEOUT_S", DEADLINE_S)
+    topic, group = timed(tools, 1, 2, 3, 4, 5), new_name()
+    assert tools.consume_values(topic, "-n", 1, "-g", group) == [1]
+    with Client(parse_addresses(tools.broker.bootstrap_servers)) as client:
+        delete_records(client, {TopicPartition(topic, 0): 4})
+    for end, last in ((["-e"], 3), (["-u", 3], 2), (["-u", "@20"], 3)):
+        assert tools.run("consume", topic, "-o", 1, *end, code=1) == ""
+        assert f"Offsets 1 to {last} of {topic}-0 were deleted" in tools.warnings
+    for options in (["-o", 1, "-e", "--allow-partial"], ["-o", 1, "-n", 1], ["-e", "-g", group]):
+        assert tools.consume_values(topic, *options) == [5]
+        assert f"warning: Offsets 1 to 3 of {topic}-0 were deleted" in tools.warnings
+    for options in ([], ["-o", 0], ["-o", 4], ["-o", -3], ["-g", new_name()]):
+        assert (tools.consume_values(topic, "-e", *options), tools.warnings) == ([5], "")
+    for options in (["-o", 1, "-u", 1], ["-o", 9, "-e"], ["-e", "-g", group]):
+        assert (tools.consume_values(topic, *options), tools.warnings) == ([], "")
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_read_with_an_end_ends_if_other_members_have_all_partitions(tools, protocol):
+    topic, group, is_done = timed(tools, 1), new_name(), threading.Event()
+    # The sticky assignors leave the partition with its owner.
+    classic = {"partition.assignment.strategy": "cooperative-sticky", "heartbeat.interval.ms": 100}
+    settings = classic if protocol == "classic" else {"group.protocol": protocol}
+    with closing(group_consumer(tools.broker.bootstrap_servers, group, settings)) as owner:
+        owner.subscribe([topic])
+        wait_until(lambda: owner.poll(0.05) is not None or owner.assignment(), "the partition is assigned")
+
+        def keep_polling():
+            while not is_done.is_set():
+                owner.poll(0.05)
+
+        (polling := threading.Thread(target=keep_polling)).start()
+        try:
+            options = [f"-Xgroup.protocol={protocol}"]
+            options += ["-Xpartition.assignment.strategy=CooperativeStickyAssignor"] * (protocol == "classic")
+            assert tools.consume_values(topic, "-e", "-g", group, *options) == []
+        finally:
+            is_done.set()
+            polling.join()
+    assert "its other members have them all" in tools.warnings
+
+
+def test_an_export_lacks_a_group_only_if_that_is_accepted(tools, monkeypatch):
+    topic, readable, unreadable = timed(tools, 1), new_name(), new_name()
+    for group in (readable, unreadable):
+        tools.run("group", "seek", group, "-t", topic, "--to", "end", "-y", has_registry=False)
+
+    def fail_for_one(client, group, *more, export=offset_export.export_offsets):
+        if group == unreadable:
+            raise ClientError("its coordinator is down")
+        return export(client, group, *more)
+
+    monkeypatch.setattr(offset_export, "export_offsets", fail_for_one)
+    words, problem = ("group", "export", readable, unreadable), f"The offsets of group {unreadable} cannot be read"
+    assert tools.run(*words, has_registry=False, code=1) == ""
+    assert problem in tools.warnings and "--allow-partial" in tools.warnings
+    assert json.loads(tools.run(*words, "--allow-partial", has_registry=False))["group"] == readable
+    assert f"warning: {problem}" in tools.warnings
 
 
 def test_records_that_are_deleted_during_a_read_are_an_error(tools, monkeypatch):
