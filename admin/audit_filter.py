@@ -11,8 +11,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from admin.address_filter import AddressFilter
+from admin.name_hints import describe_misreading
 from client.errors import ClientError
 from client.name_matching import is_pattern
+from protocol.acls import WILDCARD
 from protocol.extensions.audit_call import AuditEntry, ReadAudit
 from protocol.extensions.audit_matching import concerns_group, concerns_topic, is_by_user
 
@@ -63,6 +65,20 @@ class AuditFilter:
             if wanted and not any(test(entry, each) for each in wanted):
                 return False
         return self._addresses.matches(entry.address)
+
+    def list_hints(self, found: Sequence[AuditEntry]) -> list[str]:
+        """Returns a sentence about each name that matches none of the entries, and was probably misunderstood."""
+        # An ACL for all names or for a prefix matches such a filter too.
+        named = [each for each in found if not _is_broad_acl(each)]
+        unmatched = [each for each in self._users if not any(is_by_user(entry, each) for entry in found)]
+        for wanted, test in ((self._topics, concerns_topic), (self._groups, concerns_group)):
+            unmatched += [each for each in wanted if not any(test(entry, each) for entry in named)]
+        return list(filter(None, map(describe_misreading, unmatched)))
+
+
+def _is_broad_acl(entry: AuditEntry) -> bool:
+    fields = dict(entry.fields)
+    return fields.get("pattern") == "PREFIXED" or fields.get("resource") == WILDCARD
 
 
 def _single_name(wanted: Sequence[str]) -> str | None:

@@ -49,15 +49,16 @@ def run(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         found = read_audit(client, wanted, COUNT_MAX if options.all else min(options.num, COUNT_MAX))
     form = output_format(options)
+    hints = wanted.list_hints([each.entry for each in found.changes])
     if found.changes:
         show((each.to_row() for each in found.changes), _COLUMNS, form)
     elif found.complete:
-        note("No matching change was found.", form)
+        note("No change matches the filter as it is written." if hints else "No matching change was found.", form)
     if found.has_more:
         note("There are older changes; --all shows them.", form)
     if found.hidden_routine:
         note(f"{found.describe_routine()}; --routine shows them.", form)
     if (gap := found.last_gap) is not None:
         note(f"{found.scope} is complete since {time_text(gap[0])}, when {gap[1]}.", form)
-    warn(*found.gaps)
+    warn(*hints, *found.gaps)
     return FAILED if found.gaps else OK

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
 from admin.address_filter import AddressFilter
 from admin.connections import choose_scope, format_age, group_applications, list_connections
+from admin.name_hints import describe_misreading
 from client.errors import ClientError
 from commands.arguments import client_of, output_format, usage_error
 from commands.terminal.rows import NOTHING, Column, cell_text, note, show, warn
@@ -56,15 +57,26 @@ def run(options: argparse.Namespace) -> int:
         and addresses.matches(each.address)
     ]
     form = output_format(options)
-    if not chosen:
+    hints = [
+        *_list_hints(users, {each.user for each in found.connections}),
+        *_list_hints(options.client_id, {each.client_id for each in found.connections}),
+    ]
+    if not chosen and hints:
+        note("No application matches the filter as it is written.", form)
+    elif not chosen:
         which = "matching application" if found.connections or users else "application"
         note(f"No {which} is connected{' to the brokers that have replied' if found.gaps else ''}.", form)
     elif options.each:
         show((each._asdict() for each in sorted(chosen)), _CONNECTIONS, form)
     else:
         show((each._asdict() for each in group_applications(chosen)), _APPLICATIONS, form)
-    warn(*found.gaps)
+    warn(*hints, *found.gaps)
     return FAILED if found.gaps else OK
+
+
+def _list_hints(patterns: Sequence[str], names: Collection[str]) -> list[str]:
+    unmatched = [each for each in patterns if not any(_matches(name, [each]) for name in names)]
+    return list(filter(None, map(describe_misreading, unmatched)))
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:

@@ -29,7 +29,8 @@ def changes(context: RequestContext) -> Mapping[str, Any]:
         return {"found": None, "why": text_of(error, context.user_context.user)}
     page = paginate(range(len(audit.changes)), {"time": int}, "-time", {"page": fields["page"]})
     rows = [audit.changes[each].to_row() for each in page.rows]
-    return {"found": ListPage(rows, *page[1:]), "audit": audit, "describe_fields": describe_fields}
+    hints = wanted.list_hints([each.entry for each in audit.changes])
+    return {"found": ListPage(rows, *page[1:]), "audit": audit, "hints": hints, "describe_fields": describe_fields}
 
 
 def _read_filter(fields: Fields) -> AuditFilter:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from admin.name_hints import describe_misreading
 from client.name_matching import is_pattern
 from common.digits import without_separators
 
@@ -25,6 +26,8 @@ class ListPage[T](NamedTuple):
     pages: int
     sort: str
     """The sort column; a leading dash means descending."""
+    hint: str | None = None
+    """How a search that found nothing was probably misunderstood."""
 
 
 def paginate[T](things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
@@ -45,7 +48,8 @@ def paginate[T](things: Iterable[T], columns: Columns[T], default: str, query: M
     found.sort(key=key, reverse=sort.startswith("-"))  # type: ignore[arg-type]
     pages = max(1, -(-len(found) // PAGE_ROWS))
     number = min(int_of(query.get("page"), 1), pages) or 1
-    return ListPage(found[(number - 1) * PAGE_ROWS : number * PAGE_ROWS], len(found), number, pages, sort)
+    hint = None if found else describe_misreading(query.get("q", "").strip())
+    return ListPage(found[(number - 1) * PAGE_ROWS : number * PAGE_ROWS], len(found), number, pages, sort, hint)
 
 
 def _matches(name: str, wanted: str) -> bool:

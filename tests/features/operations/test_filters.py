@@ -1,10 +1,12 @@
 """The filters of the audit log and of the list of connections find what the user means, or are refused."""
 
 import urllib.request
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Producer
 
+from admin.audit_filter import AuditFilter
 from tests.support.kafka_commands import Commands
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
@@ -86,6 +88,42 @@ def test_the_filters_work_with_the_previous_release(tmp_path):
 def test_a_filter_that_cannot_match_is_refused(node, line):
     with pytest.raises(SystemExit, match="2"):
         Commands(node.bootstrap).run(f"cluster {line}")
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"),
+    [
+        ("audit -g .*", "write '*'"),
+        ("audit -g reports,shop.billing", "not as a list"),
+        ("audit -g ^reports$", "looks like a regular expression"),
+        ("audit -g shop.billing -g ^reports$", "looks like a regular expression"),
+        ("audit --user .*", "write '*'"),
+        ("audit --user ANONYMOUS,x", "not as a list"),
+        ("audit -t job.*", "write 'job*'"),
+        ("connections .*", "write '*'"),
+        ("connections --client-id a|b", "looks like a regular expression"),
+    ],
+)
+def test_a_filter_that_was_probably_misunderstood_gets_a_hint(node, line, hint):
+    done = Commands(node.bootstrap).run(f"cluster {line}")
+    assert hint in done.errors and "No matching" not in done.out + done.errors
+
+
+@pytest.mark.parametrize("options", ["-t shop.*", "-g nobody", "--user CN=ann,O=shop", "-t nothing*"])
+def test_other_filters_get_no_hint(node, options):
+    assert "warning" not in Commands(node.bootstrap).run(f"cluster audit {options}").errors
+
+
+def test_an_acl_for_all_groups_hides_no_hint():
+    acl = SimpleNamespace(fields=[("resource_type", "GROUP"), ("resource", "*"), ("pattern", "LITERAL")])
+    assert len(AuditFilter(groups=["a,b"]).list_hints([acl])) == 1
+    assert AuditFilter(groups=["a,b"]).list_hints([acl, SimpleNamespace(fields=[("group", "a,b")])]) == []
+
+
+def test_the_console_gives_the_same_hints(node):
+    for path in ("/access/audit?group=a,b", "/access/audit?user=a,b", "/access/connections?q=a,b", "/topics?q=a,b"):
+        page = read_page(node, path)
+        assert "not as a list" in page and "No matching" not in page, path
 
 
 def test_a_client_id_hides_no_application(node):
