@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from admin.acl_rules import build_acls
 from admin.user_leftovers import Leftovers
 from client.acls import delete_all_acls
+from client.advice import shell_quote
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.quotas import alter_quotas
@@ -30,6 +31,8 @@ class _Step(NamedTuple):
     run: Callable[[], None]
     is_optional: bool = False
     """Whether the later steps run although the cluster refuses this one."""
+    remedy: str | None = None
+    """What to do if this step fails, if the same login cannot repeat it."""
 
 
 def may_be_half_created(mechanisms: Collection[str]) -> bool:
@@ -50,7 +53,7 @@ def set_passwords(client: Client, user: str, passwords: Mapping[str, NewPassword
 def delete_user(client: Client, user: str, mechanisms: Iterable[str], leftovers: Leftovers | None) -> None:
     """Deletes the user's passwords, and its `leftovers`. Raises ClientError.
 
-    The passwords come last, because a user without any is no longer found. Only the ACLs that the client needs in order
+    The passwords come last, because a user without any is no longer shown. Only the ACLs that the client needs in order
     to delete its own login come after them.
     """
     rules = set(leftovers.rules) if leftovers else set()
@@ -66,7 +69,9 @@ def delete_user(client: Client, user: str, mechanisms: Iterable[str], leftovers:
         steps.append(_Step(f"deleting the {each} password", partial(_delete_password, client, user, each)))
     if needed:
         remove = partial(delete_all_acls, client, build_acls(needed, user))
-        steps.append(_Step("removing the ACLs on the cluster", remove))
+        repeat = f"barnabas user delete --with-acls -- {shell_quote(user)}"
+        remedy = f"This login is deleted, so another administrator must complete it with `{repeat}`"
+        steps.append(_Step("removing the ACLs on the cluster", remove, remedy=remedy))
     _run_steps(steps)
 
 
@@ -115,7 +120,9 @@ def _run_steps(steps: Sequence[_Step]) -> None:
             for label, some in (("Done", done), ("Unknown", unknown), ("Not done", left))
             if some
         ]
-        if unknown or isinstance(failure, UnreachableError):
+        if step.remedy is not None:
+            sentences.append(step.remedy)
+        elif unknown or isinstance(failure, UnreachableError):
             sentences.append("Repeat the action to complete it")
         failure.args = (". ".join([str(failure).removesuffix("."), *sentences]),)
         failure.is_partly_done = bool(done)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from client.advice import command
 from client.errors import ClientError
-from client.name_matching import match_names
+from client.name_matching import UnknownNameError, is_pattern, match_names
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.terminal.questions import ask, confirm, describe_names
@@ -22,6 +22,11 @@ if TYPE_CHECKING:
     from client.client import Client
 
 _MECHANISMS: Final = ("SCRAM-SHA-256", "SCRAM-SHA-512")
+_REMOVE_LEFT = "To remove them, add --with-acls"
+_WITHOUT_PASSWORD = (
+    "has no SCRAM password, so only its ACLs and quotas are removed. Any other login with this name, such as a "
+    "certificate or a token, still works, but loses those permissions"
+)
 _RESULTS: Final = (Column("user"), Column("result"))
 
 
@@ -117,17 +122,27 @@ def delete_users(options: argparse.Namespace) -> int:
     attempts = Attempts()
     with client_of(options) as client:
         users = describe_passwords(client)
-        names = match_names(options.names, users, "user")
-        warn(*describe_lockouts(client, names, is_deletion=True))
+        # Only an exact name selects a user without a password, because certificates and tokens have such users too.
+        absent = [each for each in options.names if each not in users and not is_pattern(each)]
+        left = [each for each in find_leftovers(client, absent) if each.describe()] if absent else []
+        if left and not options.with_acls:
+            raise UnknownNameError(f"There is no user {left[0].user}, but that name has ACLs or quotas. {_REMOVE_LEFT}")
+        without_password = {each.user for each in left}
+        wanted = [each for each in options.names if each not in without_password]
+        with_password = match_names(wanted, users, "user") if wanted else []
+        names = sorted({*with_password, *without_password})
+        warn(*describe_lockouts(client, with_password, is_deletion=True))
+        warn(*(f"{name} {_WITHOUT_PASSWORD}" for name in sorted(without_password)))
+        removed = _choose_leftovers(find_leftovers(client, names), is_agreed=True) if options.with_acls else {}
         confirm(f"Delete {describe_names(names, 'user')}?", options.yes)
         # With --yes alone they stay: a script may delete a user and create it again, and expect the same access.
-        leftovers = find_leftovers(client, names) if options.with_acls or not options.yes else []
-        removed = _choose_leftovers(leftovers, is_agreed=options.with_acls)
+        if not (options.with_acls or options.yes):
+            removed = _choose_leftovers(find_leftovers(client, names), is_agreed=False)
 
         def delete(name: str) -> list[dict[str, str]]:
             check_not_built_in(client, name)
-            delete_user(client, name, users[name], removed.get(name))
-            return [{"user": name, "result": "deleted"}]
+            delete_user(client, name, users.get(name, ()), removed.get(name))
+            return [{"user": name, "result": "deleted" if name in users else "ACLs and quotas removed"}]
 
         rows = attempts.run_each(client, delete, names)
     show(rows, _RESULTS, output_format(options))

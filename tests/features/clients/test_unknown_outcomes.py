@@ -6,7 +6,7 @@ import pytest
 
 from admin.revocation import REVOCATION_KEY
 from client.connection import Connection
-from client.errors import UNKNOWN_OUTCOME
+from client.errors import UNKNOWN_OUTCOME, ClientError
 from config.authorizer import ALLOW_EVERYONE
 from tests.features.clients.test_user_deletion import Cluster
 from tests.features.console.secured import secured
@@ -124,3 +124,23 @@ def test_a_user_deletes_its_own_login_although_that_closes_its_connection(cluste
     done = cluster.for_users.run(f"user delete boss --yes {as_boss}")
     assert done.code == 0 and "boss is the login that you are using" in done.errors
     wait_until(lambda: not list_mechanisms(cluster, "boss"))
+
+
+def test_another_administrator_completes_the_deletion_of_an_own_login(cluster, tmp_path):
+    cluster.text(f"user create chief --password-file {cluster.password}")
+    cluster.text("acl allow User:chief all cluster")
+    login = build_login("chief", mechanism="SCRAM-SHA-256")
+    (tmp_path / "login").write_text("".join(f"{key}={value}\n" for key, value in login.items()))
+    as_chief = f"--command-config {tmp_path}/login"
+    wait_until(lambda: cluster.for_users.run(f"user list {as_chief}").code == 0)
+
+    def fail_to_log_in(*_):
+        raise ClientError("The login was refused")
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("admin.user_changes.delete_all_acls", fail_to_log_in)
+        errors = cluster.for_users.refusal(f"user delete chief --yes --with-acls {as_chief}")
+    assert "another administrator must complete it with `barnabas user delete --with-acls -- chief`" in errors
+    wait_until(lambda: not list_mechanisms(cluster, "chief"))
+    cluster.text("user delete --yes --with-acls chief")
+    assert cluster.list_acls("chief") == []

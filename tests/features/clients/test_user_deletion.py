@@ -71,6 +71,17 @@ def test_acls_and_quotas_are_removed_only_on_request(cluster):
     assert [row["user"] for row in cluster.rows("quota list --json")] == ["ann2"]
 
 
+def test_what_a_user_without_a_password_has_left_is_removed_only_by_its_exact_name(cluster):
+    cluster.create("left1", "acl allow User:left2 read topic a", "acl allow User:left3 read topic a")
+    assert "add --with-acls" in cluster.refusal("user delete left2 --yes")
+    assert "There is no user left4" in cluster.refusal("user delete left4 --yes --with-acls")
+    asked = cluster.answer("user delete left2 --with-acls", "y\n")
+    assert "such as a certificate" in asked and asked.index("ACL allow read topic a") < asked.index("Delete ")
+    assert cluster.list_acls("left2") == []
+    assert cluster.rows("user delete left* --yes --with-acls") == [{"user": "left1", "result": "deleted"}]
+    assert cluster.list_acls("left3") == ["allow a"]
+
+
 def test_a_denial_stays_if_everyone_else_is_allowed(cluster):
     denials = ("acl deny User:bo read topic news.pay topic other", "acl deny User:bo write topic news.sport")
     cluster.create("bo", "acl allow User:* read topic news.*", "acl allow User:bo write topic news.*", *denials)
