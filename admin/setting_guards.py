@@ -14,11 +14,11 @@ from admin.settings import SOURCES
 from client.client import Client
 from client.configs import TOPIC, Resource, alter_many_configs, describe_configs
 from client.errors import RefusedError
-from config.internal_retention import GUARDED_KEYS, find_losing_changes
+from config.internal_retention import GUARDED_KEYS, find_losing_changes, list_keeping_settings
 from config.protection import PROTECTED, describe_resets, list_kept_keys
 from config.retention import RETENTION_KEYS
 from protocol.errors import ErrorCode
-from protocol.internal_topics import INTERNAL_TOPICS
+from protocol.internal_topics import INTERNAL_TOPICS, InternalTopic
 
 type NewValues = Mapping[str, str | None]
 """None resets a setting."""
@@ -35,6 +35,23 @@ def find_refusals(
     """Returns an error for each of the topics that must not get the `values`. Forcing never overrides a protection."""
     refusals = {} if is_forced else _refuse_losses(client, topics, values, how_to_force)
     return refusals | _refuse_resets(client, topics, values)
+
+
+def choose_new_settings(
+    name: str, given: Mapping[str, str], *, is_forced: bool = False, how_to_force: str = "add --force"
+) -> dict[str, str]:
+    """Returns the settings with which to create a topic. Raises RefusedError if an internal one could lose entries.
+
+    An internal topic also gets the settings that keep its entries, because the cluster's defaults would expire them.
+    """
+    topic = INTERNAL_TOPICS.get(name)
+    if topic is None:
+        return dict(given)
+    keeping = list_keeping_settings(is_compacted=topic.is_compacted)
+    losing = find_losing_changes(keeping, given, is_compacted=topic.is_compacted)
+    if losing and not is_forced:
+        raise _loss_error(topic, losing, how_to_force)
+    return {**keeping, **given}
 
 
 def _refuse_resets(client: Client, topics: Collection[str], values: NewValues) -> dict[str, RefusedError]:
@@ -59,14 +76,18 @@ def _refuse_losses(
     for name, own in _read_own_settings(client, internal).items():
         topic = INTERNAL_TOPICS[name]
         if keys := find_losing_changes(own, values, is_compacted=topic.is_compacted):
-            message = (
-                f"This change of {', '.join(keys)} can delete records that {topic.users} still need. {topic.loss} "
-                f"To make it anyway, {how_to_force}"
-            )
-            refusals[name] = RefusedError(ErrorCode.POLICY_VIOLATION, message)
+            refusals[name] = _loss_error(topic, keys, how_to_force)
     # Forcing would not help against the cluster's own refusal, so that takes precedence.
     rejected = alter_many_configs(client, {Resource(TOPIC, name): values for name in refusals}, validate_only=True)
     return refusals | {resource.name: error for resource, error in rejected.items()}
+
+
+def _loss_error(topic: InternalTopic, keys: Collection[str], how_to_force: str) -> RefusedError:
+    message = (
+        f"This change of {', '.join(keys)} can delete records that {topic.users} still need. {topic.loss} "
+        f"To make it anyway, {how_to_force}"
+    )
+    return RefusedError(ErrorCode.POLICY_VIOLATION, message)
 
 
 def _read_own_settings(client: Client, topics: Collection[str]) -> dict[str, dict[str, str]]:

@@ -52,7 +52,7 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
     Voter,
 )
-from admin.diagnosis.topic_durability import collect_topic_durability
+from admin.diagnosis.topic_durability import collect_topic_durability, read_expiry
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from admin.protection import list_protected
 from client.addresses import Address
@@ -340,7 +340,7 @@ class SnapshotCollector:
         )
 
     def _ask_topic_settings(self, client: Client) -> None:
-        self._ask_min_isr(client)
+        self._ask_min_isr_and_expiry(client)
         self._ask_retention(client)
         collect_read_bytes(client, self.snapshot)
 
@@ -353,14 +353,17 @@ class SnapshotCollector:
         if large or any(each.safeguards for each in snapshot.brokers):
             snapshot.protected_topics = sorted(list_protected(client))
 
-    def _ask_min_isr(self, client: Client) -> None:
+    def _ask_min_isr_and_expiry(self, client: Client) -> None:
         wanted = {
             topic.name: topic
             for topic in self.snapshot.topics
             if topic.name in INTERNAL_TOPICS or any(len(each.isr) < len(each.replicas) for each in topic.partitions)
         }
-        resources = [Resource(TOPIC, name) for name in list(wanted)[:TOPICS_LOOKED_UP_MAX]]
+        internal_first = sorted(wanted, key=lambda name: name not in INTERNAL_TOPICS)
+        resources = [Resource(TOPIC, name) for name in internal_first[:TOPICS_LOOKED_UP_MAX]]
         for resource, entries in describe_configs(client, resources).items():
+            if resource.name in INTERNAL_TOPICS:
+                wanted[resource.name].expiry = read_expiry(entries)
             for each in entries:
                 if each.name == MIN_ISR and each.value is not None:
                     wanted[resource.name].min_isr = int(each.value)

@@ -837,6 +837,14 @@ INTERNAL_TOPIC_IMPOSSIBLE: Final = _declare(
 INTERNAL_TOPIC_REPLICAS: Final = _declare(
     "internal-topic-replicas", Area.PARTITIONS, Urgency.WARNING, "An internal topic has too few replicas."
 )
+INTERNAL_TOPIC_EXPIRES: Final = _declare(
+    "internal-topic-expires",
+    Area.SETTINGS,
+    Urgency.CRITICAL,
+    "The settings of an [internal topic](deletions.md#internal-topics) let it lose current entries, such as schemas.",
+    impact=Impact.RISK,
+    why_no_alert="No metric has the settings of topics.",
+)
 MIN_ISR_ONE: Final = _declare("min-isr-one", Area.SETTINGS, Urgency.NOTE, "The default of `min.insync.replicas` is 1.")
 MIN_ISR_WITHOUT_RESERVE: Final = _declare(
     "min-isr-without-reserve", Area.SETTINGS, Urgency.WARNING, "A topic needs all its replicas for a write."

@@ -300,6 +300,8 @@ class Topic(Struct):
     """
     durability: dict[str, str] = {}
     """The topic's own settings that affect durability. Collected only if `barnabas init` set up the cluster."""
+    expiry: dict[str, str] = {}
+    """The cleanup policy that applies, and the topic's own retention limits. Collected only for an internal topic."""
     retention_ms: int | None = None
     """The topic's retention.ms. Collected only for a large topic whose retention alone decides what its disks keep."""
     read_bytes: dict[int, int] = {}

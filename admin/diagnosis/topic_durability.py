@@ -1,7 +1,8 @@
-"""Collects the topic settings that affect durability. Does nothing unless `barnabas init` set up the cluster."""
+"""Collects the topic settings that affect durability."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from admin.diagnosis.findings.weak_topics import DURABILITY_KEYS
@@ -10,11 +11,14 @@ from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from config.dynamic import ConfigSource
+from config.retention import POLICY, RETENTION_BYTES, RETENTION_MS
+from protocol.messages.describe_configs import DescribeConfigsResponse
 
 TOPICS_PER_REQUEST: Final = 500
 
 
 def collect_topic_durability(client: Client, snapshot: Snapshot) -> None:
+    """Does nothing unless `barnabas init` set up the cluster."""
     if not is_generated(snapshot):
         return
     for start in range(0, len(snapshot.topics), TOPICS_PER_REQUEST):
@@ -26,3 +30,15 @@ def collect_topic_durability(client: Client, snapshot: Snapshot) -> None:
                 for each in entries
                 if each.value is not None and each.config_source == ConfigSource.DYNAMIC_TOPIC
             }
+
+
+def read_expiry(entries: Iterable[DescribeConfigsResponse.DescribeConfigsResourceResult]) -> dict[str, str]:
+    """Returns `Topic.expiry`. Inherited limits are left out, because a Barnabas broker does not apply them to the
+    internal topics that are not compacted.
+    """
+    expiry = {}
+    for each in entries:
+        is_own_limit = each.name in (RETENTION_MS, RETENTION_BYTES) and each.config_source == ConfigSource.DYNAMIC_TOPIC
+        if each.value is not None and (is_own_limit or each.name == POLICY):
+            expiry[each.name] = each.value
+    return expiry

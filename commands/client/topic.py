@@ -59,6 +59,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     )
     add_settings(create)
     create.add_argument("--if-not-exists", action="store_true", help="succeed if the topic exists")
+    add_force(create)
 
     alter = add_action(actions, "alter", _run_alter, "change the settings of topics, or add partitions", asks=True)
     add_names(alter, "topic", _NAMES, count="+")
@@ -254,6 +255,8 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
 
 
 def _run_create(options: argparse.Namespace) -> int:
+    from admin.setting_guards import choose_new_settings
+
     partitions = CLUSTER_DEFAULT if options.partitions is None else options.partitions
     replicas = CLUSTER_DEFAULT if options.replicas is None else options.replicas
     for name, count in (("--partitions", options.partitions), ("--replicas", options.replicas)):
@@ -265,9 +268,10 @@ def _run_create(options: argparse.Namespace) -> int:
 
         def create(name: str) -> list[Row]:
             is_new = True
+            configs = choose_new_settings(name, settings, is_forced=options.force)
             try:
                 with config_error_hints("topic", settings):
-                    _, given = create_topic(client, NewTopic(name, partitions, replicas, configs=settings))
+                    _, given = create_topic(client, NewTopic(name, partitions, replicas, configs=configs))
                 if 0 < replicas < given:
                     warn(f"{name} has {given} replicas, which is the cluster's minimum for this user")
             except RefusedError as error:

@@ -143,6 +143,8 @@ def _list(client: Client, options: ParsedOptions) -> None:
 
 
 def _create(client: Client, options: ParsedOptions) -> None:
+    from admin.setting_guards import choose_new_settings  # which listing topics does not need
+
     name = options.needed("topic")
     partitions, replicas = options.number("partitions"), options.number("replication-factor")
     topic = NewTopic(
@@ -161,8 +163,9 @@ def _create(client: Client, options: ParsedOptions) -> None:
         raise ValueError(f"The replication factor must be between 1 and {REPLICATION_FACTOR_MAX} inclusive")
     if partitions is not None and partitions < 1:
         raise ValueError("The partitions must be greater than 0")
+    configs = choose_new_settings(name, topic.configs, how_to_force="use `barnabas topic create` with --force")
     try:
-        create_topic(client, topic)
+        create_topic(client, topic._replace(configs=configs))
     except RefusedError as error:
         if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and options.has("if-not-exists"):
             return

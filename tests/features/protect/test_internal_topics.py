@@ -1,13 +1,18 @@
 """Neither a mistaken setting nor a request for all topics makes the cluster lose its own data."""
 
 import json
+from collections import defaultdict
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
+from client.errors import RefusedError
 from config.internal_retention import list_keeping_settings
-from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
+from gateway.console.changes.topics import create as create_in_console
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC
+from protocol.internal_topics import INTERNAL_TOPICS, MIGRATIONS_TOPIC, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
 from tests.features.protect.test_clients import own_settings
 from tests.support.kafka_commands import Commands, output
 from tests.support.librdkafka import admin, cluster_of, create_topic
@@ -37,6 +42,36 @@ def test_a_setting_that_loses_entries_needs_force(tmp_path):
             assert losing in map("=".join, own_settings(node.bootstrap, name).items())
         run.text(f"kafka-configs --alter --topic {SCHEMAS_TOPIC} --add-config retention.ms=86400000 --force")
         run.text(f"topic delete {REMOTE_LOG_METADATA_TOPIC} -y")
+
+
+def test_creation_is_guarded_too_and_doctor_reports_what_other_tools_set(tmp_path):
+    with running_node(tmp_path, {"log.retention.bytes": "1000000000"}) as node:
+        run = Commands(node.bootstrap)
+
+        def list_expiring():
+            return [line for line in run.run("doctor --json").out.splitlines() if "internal-topic-expires" in line]
+
+        for name, topic in INTERNAL_TOPICS.items():
+            losing = "cleanup.policy=delete" if topic.is_compacted else "retention.ms=3600000"
+            for line in (f"topic create {name} -c {losing}", f"kafka-topics --create --topic {name} --config {losing}"):
+                done = run.run(line)
+                assert done.code == 1 and topic.loss in done.out + done.errors, line
+        with pytest.raises(RefusedError, match="--force"):
+            fields = defaultdict(str, name=SCHEMAS_TOPIC, policy="delete")
+            create_in_console(SimpleNamespace(fields=fields))
+        run.text(f"topic create {SCHEMAS_TOPIC} {GROUP_METADATA_TOPIC} -c retention.ms=1h")
+        # Brokers create this topic with these settings, and without a limit on its size of its own.
+        create_topic(node.bootstrap, SHARE_STATE_TOPIC, config={"cleanup.policy": "delete", "retention.ms": "-1"})
+        assert own_settings(node.bootstrap, SCHEMAS_TOPIC)["cleanup.policy"] == "compact"
+        assert list_expiring() == []
+
+        run.text(f"topic create {REMOTE_LOG_METADATA_TOPIC} -c retention.ms=1h --force")
+        create_topic(node.bootstrap, MIGRATIONS_TOPIC)
+        found = "".join(list_expiring())
+        for remedy in (f"{REMOTE_LOG_METADATA_TOPIC} retention.ms=-1", f"{MIGRATIONS_TOPIC} cleanup.policy=compact"):
+            assert remedy in found
+            run.text(f"config set topic {remedy} -y")
+        assert list_expiring() == []
 
 
 def change_all_topics(bootstrap):

@@ -214,6 +214,7 @@ BROKEN: Final[dict[str, Break]] = {
     "min-isr-without-reserve": min_isr_of_all,
     "internal-topic-replicas": one_replica,
     "internal-topic-impossible": alone,
+    "internal-topic-expires": lambda snapshot: snapshot.topics[0].expiry.update({"cleanup.policy": "delete"}),
     "log-dir-offline": lambda snapshot: at(snapshot, 1).log_dirs.append(LogDir(path="/b", error="KAFKA_STORAGE_ERROR")),
     "log-unusable": lambda snapshot: snapshot.unusable_logs.append(UnusableLog(leader=2, partition="orders-0")),
     "disk-nearly-full": disk(5 * GB),
