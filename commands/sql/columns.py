@@ -240,8 +240,12 @@ class ColumnPlanner:
             return
         if self._origin is Origin.CSV_FILE:
             condition += f" and not {scalar_types.NULL_MARKER}"
-        example = f"{type_}_NS" if type_ in ("TIME", "TIMESTAMP", "TIMESTAMPTZ") else TEXT
-        count -= self._add_loss([path], path, condition, f"{text}. Give it a type, as in `--type {path}={example}`")
+        is_time = type_ in ("TIME", "TIMESTAMP", "TIMESTAMPTZ")
+        option = f"{path}={type_}_NS" if is_time else f"{path}={TEXT}"
+        if type_ == DOUBLE and self._counter.count(path, scalar_types.describe_rounding(DOUBLE)):
+            option = f"'{path}=DECIMAL(38,20)'"
+        text += f". Give it a type, as in `--type {option}`"
+        count -= self._add_loss([path], path, condition, text, is_time=is_time and len(path.steps) == 1)
         self._warn(count, f"of {path} with a text such as NA: read as NULL")
 
     def _cast(self, type_: str, path: FieldPath, *, is_chosen: bool = False) -> Column:
@@ -314,9 +318,11 @@ class ColumnPlanner:
         if count:
             self.warnings.append(f"{pluralize(count, 'value')} {text}")
 
-    def _add_loss(self, lacking: Iterable[FieldPath | str], path: FieldPath, condition: str, text: str) -> int:
+    def _add_loss(
+        self, lacking: Iterable[FieldPath | str], path: FieldPath, condition: str, text: str, *, is_time: bool = False
+    ) -> int:
         """Records a loss in the fields `lacking` for each value at `path` that meets `condition`. Returns how many."""
-        loss = Loss(tuple(map(str, lacking)), text, lambda counter: counter.count(path, condition))
+        loss = Loss(tuple(map(str, lacking)), text, lambda counter: counter.count(path, condition), is_time=is_time)
         if count := loss.count(self._counter):
             self.losses.append(loss)
         return count

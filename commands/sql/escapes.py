@@ -36,17 +36,25 @@ _MATCHING: Final = re.compile(
 )
 _NOT_MATCHING: Final = re.compile(r"!~~\*?|not_i?like_escape")
 _LOCATING: Final = re.compile(r"position|strpos|instr")
+_EXTRACTING: Final = re.compile(r"regexp_extract")
+_LISTING: Final = re.compile(r"regexp_(extract_all|split_to_array)|str(ing)?_split_regex")
+_REPLACING: Final = re.compile(r"regexp_replace")
 _FOLDING: Final = re.compile(r"lower|upper|lcase|ucase|[lr]?trim|strip_accents")
 
 
 def describe_hidden_matches(db: duckdb.DuckDBPyConnection, query: Query, tables: Sequence[Table]) -> list[Problem]:
     """Returns a problem if the query would have another result, had its searches also seen the unescaped text."""
     finder, replacements = _HiddenTextFinder(db, query, tables), {}
+    is_search = False
     for node in query.nodes:
         if (template := _find_template(node)) and (unescaped := finder.unescape_operands(node)):
             both = template.format(query.format(node), query.format(substitute(node, unescaped)))
             replacements[id(node)] = query.parse_expression(both)
-    return settle(db, query, ". ".join(finder.causes), query.rewrite(replacements)) if replacements else []
+            is_search |= not calls(node, _REPLACING)  # A replacement may be meant for the escapes themselves.
+    if not replacements:
+        return []
+    problems = settle(db, query, ". ".join(finder.causes), query.rewrite(replacements))
+    return [each._replace(is_certain=each.is_certain and is_search) for each in problems]
 
 
 def _find_template(node: Node) -> str | None:
@@ -60,6 +68,12 @@ def _find_template(node: Node) -> str | None:
         return "({0}) or ({1})"
     if calls(node, _NOT_MATCHING) or (has_string and kind in ("COMPARE_NOTEQUAL", "COMPARE_NOT_IN")):
         return "({0}) and ({1})"
+    if calls(node, _EXTRACTING):
+        return "if(({0})::text != '', {0}, {1})"
+    if calls(node, _LISTING):
+        return "if(len({0}) >= len({1}), {0}, {1})"
+    if calls(node, _REPLACING):
+        return "if(unescape({0}) = ({1}), {0}, {1})"
     return "if({0} > 0, {0}, {1})" if calls(node, _LOCATING) else None
 
 

@@ -131,6 +131,8 @@ class Loss(NamedTuple):
     count: Callable[[FieldCounter], int]
     """Counts them in some of the table's rows."""
     noun: str = "value"
+    is_time: bool = False
+    """Whether the only field is a column of times, whose values are NULL or within a microsecond of the right ones."""
 
     def affects(self, field: str) -> bool:
         """Whether `field` is one of `fields`, contains one, or is nested in one."""

@@ -32,6 +32,7 @@ _ORIGINS: Final = {
     **dict.fromkeys((".json", ".jsonl", ".ndjson"), Origin.JSON_FILE),
 }
 _TEXT_FILE: Final = re.compile(r".*\.(csv|tsv|json|jsonl|ndjson)(\.gz|\.zst)?", re.IGNORECASE)
+_WILDCARD: Final = re.compile(r"[*?\[]")
 _GUESSING_READER: Final = re.compile(r"read_(csv|json|ndjson)(_auto)?", re.IGNORECASE)
 _GUESS: Final = "DuckDB guesses the layout and the types, and may change values such as 1.10, NO and 01/02/2026"
 _BATCH_ROWS: Final = 200
@@ -70,7 +71,13 @@ def is_file(name: str) -> bool:
 
 def is_parquet_file(name: str) -> bool:
     """Whether a table name in a query refers to a local Parquet file, which DuckDB reads itself."""
-    return name.lower().endswith(".parquet") and _is_present(name)
+    return name.lower().endswith(".parquet") and is_read_by_duckdb(name)
+
+
+def is_read_by_duckdb(name: str) -> bool:
+    """Whether a table name in a query is a local file that DuckDB can read, or a pattern, which no topic's name is."""
+    has_format = name.lower().endswith(".parquet") or bool(_TEXT_FILE.fullmatch(name))
+    return has_format and (bool(_WILDCARD.search(name)) or _is_present(name))
 
 
 def _is_present(name: str) -> bool:

@@ -21,12 +21,13 @@ from client.schemas.serde import Serde
 from client.topics import topic_names
 from commands.arguments import client_of
 from commands.records.formulas import FormulaGuard
+from commands.records.open_transactions import TransactionWait
 from commands.schemas.locator import has_registry, named_url, registry_of
 from commands.sql.columns import TypeOptions
 from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
 from commands.sql.fields import Problem
-from commands.sql.files import describe_guesses, is_file, is_parquet_file, load_file
+from commands.sql.files import describe_guesses, is_file, is_parquet_file, is_read_by_duckdb, load_file
 from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
 from commands.sql.losses import describe_losses
 from commands.sql.output import FORMATS, print_result, write_result
@@ -51,6 +52,7 @@ _SETTINGS: Final = (
     "python_enable_replacements",
     "enable_external_file_cache",
 )
+_DESCRIBE_WAIT_S: Final = 2.0
 _THREAD_BYTES: Final = 128_000_000
 """The memory that each of DuckDB's threads should have."""
 
@@ -132,19 +134,19 @@ class _Loader:
         context = Context(self._workspace, usage, types)
         try:
             self._load_tables(query, context)
-            problems = self._find_problems(query)
+            problems = self._find_problems(query, types)
             self._warnings += (each.text for each in problems if not each.is_certain)
         finally:
             warn(*self._warnings)
         self._options.result_rule.reject(*(each.text for each in problems if each.is_certain))
         return query.text
 
-    def _find_problems(self, query: Query) -> list[Problem]:
+    def _find_problems(self, query: Query, types: TypeOptions) -> list[Problem]:
         db, tables = self._db, self._tables
         parquet_files = {each["table_name"] for each in query.tables if is_parquet_file(each["table_name"])}
         return [
             *(Problem(each, is_certain=True) for each in describe_losses(db, query, tables)),
-            *describe_text_orders(db, query, tables, parquet_files),
+            *describe_text_orders(db, query, tables, parquet_files, types.types),
             *describe_hidden_matches(db, query, tables),
             *describe_quoted_keys(db, query, [each for each in tables if isinstance(each, TopicTable)]),
         ]
@@ -156,10 +158,10 @@ class _Loader:
             table, warnings = load_file(context, name, unescapes_formulas=self._options.escape_formulas is not False)
             self._tables.append(table)
             self._warn(name, warnings)
-        parquet = set(filter(is_parquet_file, names))
-        if names - files - parquet or query.lists_tables:
+        other_files = set(filter(is_read_by_duckdb, names - files))
+        if names - files - other_files or query.lists_tables:
             with client_of(self._options) as client:
-                self._load_topics(client, context, query, files | parquet)
+                self._load_topics(client, context, query, files | other_files)
         try:
             self._db.sql(query.text)
         except duckdb.BinderException, duckdb.CatalogException:
@@ -220,9 +222,18 @@ class _Loader:
         table = TopicTable(context, topic, self._decoder, has_latest=has_latest)
         self._tables.append(table)
         ranges, next_check = find_ranges(client, topic, bounds), 1
+        rule, wait_s = self._options.result_rule, self._options.transaction_wait_s
+        if query.only_describes:  # It is unknown whether the records behind a transaction would add a column.
+            rule, wait_s = rule._replace(is_accepted=True), min(wait_s, _DESCRIBE_WAIT_S)
+        wait = TransactionWait(client, rule, wait_s, ranges.times)
+
+        def needs_blocked() -> bool:
+            starts = [(each.partition, offsets.start) for each, offsets in ranges.blocked.items()]
+            return not query.ends_before(starts, table.publish)
+
         with (
             progress(f"Reading {topic}", ranges.count_offsets()) as on_progress,
-            closing(scan(client, ranges, self._options, on_progress)) as batches,
+            closing(scan(client, ranges, wait, on_progress, needs_blocked)) as batches,
         ):
             for records in batches:
                 table.add(records)

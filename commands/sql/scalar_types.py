@@ -49,15 +49,8 @@ NUMERIC_TYPE: Final = "case {} end".format(
     " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in NUMBER_FORMS.items())
 )
 """An SQL expression for the type of the number in the string `x`. It is NULL for other strings, including 007."""
-_LONG_FRACTIONS: Final = (
-    *(rf"[1-9][0-9]{{{digits - 1}}}\.[0-9]{{{17 - digits},}}[1-9]" for digits in range(1, 18)),
-    r"[1-9][0-9]{17,}\.[0-9]*[1-9]",
-    r"0\.0*[1-9][0-9]{16,}[1-9]",
-)
-_LONG_FRACTION: Final = rf"\b({'|'.join(_LONG_FRACTIONS)})[0-9]*([eE][-+]?[0-9]+)?"
-"""Matches a fraction with over 17 significant digits. No DOUBLE needs that many, so it would be rounded as one."""
-MAY_HAVE_LONG_FRACTION: Final = "regexp_matches(_value, '[0-9.]{19}')"
-_MARK: Final = "7.25e277"
+MAY_HAVE_LONG_FRACTION: Final = r"regexp_matches(_value, '[0-9.]{19}|[0-9]{12}\.[0-9]')"
+_STRING_OR_NUMBER: Final = r'("(?:[^"\\]|\\.)*")|(-?[0-9][-+.0-9eE]*)'
 _CELL_FORMS: Final = {
     "BOOLEAN": "(?i)true|false",
     **NUMBER_FORMS,
@@ -86,10 +79,29 @@ def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) 
 
 def count_rounded_numbers(path: FieldPath, counter: FieldCounter) -> int:
     """Counts the values of a field that DOUBLE would round."""
-    # DuckDB rounds a fraction as it parses the JSON. So a long one is first replaced with a number that stands out.
-    marked = f"regexp_replace({FIELDS}, '{_LONG_FRACTION}', '{_MARK}', 'g')"
-    is_marked = f"abs(try_cast(x as double)) = {_MARK}"
-    return counter.count_by(path, f"{is_marked} or {_is_rounded_integer(DOUBLE)}", marked)[True]
+    # DuckDB rounds a fraction as it parses the JSON, so the numbers are put in quotes. Valid JSON has no byte 1.
+    marked = rf"regexp_replace({FIELDS}, '{_STRING_OR_NUMBER}', '\1' || chr(1) || '\2' || chr(1), 'g')"
+    quoted = f"""replace(replace({marked}, chr(1) || chr(1), ''), chr(1), '"')"""
+    return counter.count_by(path, describe_rounding(DOUBLE), quoted)[True]
+
+
+def describe_rounding(type_: str) -> str:
+    """Returns an SQL condition that is true if the number in the text `x` has digits that DOUBLE or FLOAT lacks.
+
+    A fraction loses nothing if it is a DOUBLE that was printed with that many digits, as 1.000000000000000056e-01 is.
+    Some writers of DOUBLEs miss the last of 16 or 17 digits, so such a fraction counts only if it looks like an amount.
+    """
+    digits = _significant_digits("x")
+    printed = _significant_digits(f"printf('%.*e', len({digits}) - 1, try_cast(x as double))")
+    shortest = _significant_digits("try_cast(x as double)::text")
+    is_long = rf"len({digits}) > if(regexp_matches(x, '\.[0-9]{{1,4}} *$'), 15, 17)"
+    is_rounded = f"if({is_long}, {digits} not in ({printed}, {shortest}), false)"
+    is_fraction = f"len(x) > 16 and contains(x, '.') and regexp_full_match(x, '{NUMBER_FORMS[DOUBLE]}')"
+    return f"({_is_rounded_integer(type_)} or if({is_fraction}, {is_rounded}, false))"
+
+
+def _significant_digits(number: str) -> str:
+    return f"trim(regexp_replace({number}, '[eE].*|[^0-9]', '', 'g'), '0')"
 
 
 def _is_rounded_integer(type_: str) -> str:
@@ -159,7 +171,7 @@ def describe_misfit(type_: str) -> str | None:
         digits = 9 if type_.endswith("_NS") else 6
         return rf"{failed} or regexp_matches(x, '\.[0-9]{{{digits}}}0*[1-9]')"
     if type_ in (DOUBLE, "FLOAT"):
-        return f"{failed} or {_is_rounded_integer(type_)} or regexp_matches(x, '{_LONG_FRACTION}')"
+        return f"{failed} or {describe_rounding(type_)}"
     return failed
 
 

@@ -4,7 +4,6 @@ read.
 
 from __future__ import annotations
 
-import argparse
 from bisect import bisect_left
 from collections.abc import Callable, Generator
 from typing import Final, NamedTuple
@@ -65,15 +64,21 @@ def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
 
 
 def scan(
-    client: Client, ranges: Ranges, options: argparse.Namespace, on_progress: Callable[[float], None]
+    client: Client,
+    ranges: Ranges,
+    wait: TransactionWait,
+    on_progress: Callable[[float], None],
+    needs_blocked: Callable[[], bool],
 ) -> Generator[FetchedRecords]:
     """Yields the committed records in the offset ranges.
 
     Raises ClientError if a range cannot be read completely, because the query's result would be wrong. The wait for
-    open transactions comes last, so that a query whose LIMIT is reached earlier does not wait.
+    open transactions comes last, so that a query whose LIMIT is reached earlier does not wait. It is left out
+    unless `needs_blocked` returns True once the other records have been yielded.
     """
     yield from _read(client, ranges.offsets, on_progress)
-    wait = TransactionWait(client, options.result_rule, options.transaction_wait_s, ranges.times)
+    if not (ranges.blocked and needs_blocked()):
+        return
     ends = wait.find_ends(ranges.blocked)
     rest = {each: range(offsets.start, ends[each]) for each, offsets in ranges.blocked.items()}
     before = sum(map(len, ranges.offsets.values()))

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import chain
+from itertools import chain, takewhile
 from typing import Any, Final
 
 import duckdb
@@ -86,7 +86,7 @@ def is_stable(tree: object) -> bool:
 class Query:
     def __init__(self, db: duckdb.DuckDBPyConnection, text: str) -> None:
         self._db = db
-        self._root = self._parse(text)
+        self._root = self.parse(text)
         self.nodes = list(walk(self._root))
         self.text = db.extract_statements(text)[0].query
         shown = [each for each in self.nodes if each.get("type") == "SHOW_REF" and not each["query"]]
@@ -124,16 +124,16 @@ class Query:
 
     def format(self, expression: Node) -> str:
         """Returns an expression as SQL."""
-        select = {**self._parse("select 1"), "select_list": [{**expression, "alias": ""}]}
-        return self._unparse(select).removeprefix("SELECT ")
+        select = {**self.parse("select 1"), "select_list": [{**expression, "alias": ""}]}
+        return self.unparse(select).removeprefix("SELECT ")
 
     def parse_expression(self, text: str) -> Node:
-        expression: Node = self._parse(f"select {text}")["select_list"][0]
+        expression: Node = self.parse(f"select {text}")["select_list"][0]
         return expression
 
     def rewrite(self, replacements: Mapping[int, Node]) -> str:
         """Returns the query as SQL, with other expressions in place of the nodes that have the given ids."""
-        return self._unparse(substitute(self._root, replacements))
+        return self.unparse(substitute(self._root, replacements))
 
     def find_bounds(self, table: Node) -> Bounds:
         """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.
@@ -161,9 +161,12 @@ class Query:
         False if the query has ordering, grouping, DISTINCT, windows or sampling. Also False if it reads the view
         `latest.TOPIC`.
         """
+        return self._lists_rows(["LIMIT_MODIFIER"])
+
+    def _lists_rows(self, modifiers: list[str]) -> bool:
         select = self._root
         return (
-            [each["type"] for each in select.get("modifiers", ())] == ["LIMIT_MODIFIER"]
+            [each["type"] for each in select.get("modifiers", ())] == modifiers
             and self.tables == [select.get("from_table")]
             and not (self.tables[0]["schema_name"] or select["group_sets"] or select.get("having"))
             and select["aggregate_handling"] == "STANDARD_HANDLING"
@@ -180,14 +183,46 @@ class Query:
             return None
         return sum(self._evaluate(list(filter(None, (clause["limit"], clause["offset"]))), "({})::bigint")) or None
 
+    @property
+    def only_describes(self) -> bool:
+        """Whether the query needs nothing of its tables but their columns."""
+        described = [each for each in self.nodes if each.get("show_type") == "DESCRIBE"]
+        inside = {id(each) for each in walk(described)}
+        return bool(self.tables) and all(id(each) in inside for each in self.tables)
+
+    def ends_before(self, positions: Collection[tuple[int, int]], publish: Callable[[], None]) -> bool:
+        """Whether the query orders by offset, and reaches its LIMIT before all of the (partition, offset) pairs.
+
+        `publish` makes the records that were loaded so far visible to the query.
+        """
+        if not self._lists_rows(["ORDER_MODIFIER", "LIMIT_MODIFIER"]) or self.tables[0]["column_name_alias"]:
+            return False
+        select = self._root
+        orders = takewhile(lambda each: each["type"] != "DESCENDING", select["modifiers"][0]["orders"])
+        names = [".".join(each["expression"].get("column_names", ())).lower() for each in orders]
+        for each in select["select_list"]:
+            if each["alias"].lower() in names[:2] or each.get("replace_list") or each.get("rename_list"):
+                return False
+        if names[:1] == ["_offset"]:
+            bound = f"_offset < {min(offset for _, offset in positions)}"
+        elif names[:2] == ["_partition", "_offset"]:
+            bound = f"(_partition, _offset) < {min(positions)}"
+        else:
+            return False
+        publish()
+        where = self.format(select["where_clause"]) if select["where_clause"] else "true"
+        return self._reaches_limit({**select, "where_clause": self.parse_expression(f"({where}) and {bound}")})
+
     def has_enough_rows(self) -> bool:
         """Whether the records loaded so far are enough for the query to return as many rows as its LIMIT allows."""
-        select = self._root
-        limit = self._evaluate(list(filter(None, [select["modifiers"][0].get("limit")])), "({})::bigint")
-        with_column = {**select, "select_list": [*select["select_list"], *self._parse("select _value")["select_list"]]}
+        return self._reaches_limit(self._root)
+
+    def _reaches_limit(self, select: Node) -> bool:
+        limit = self._evaluate(list(filter(None, [select["modifiers"][-1].get("limit")])), "({})::bigint")
+        with_column = {**select, "select_list": [*select["select_list"], *self.parse("select _value")["select_list"]]}
         try:
-            self._db.sql(self._unparse(with_column))  # A bare column is an error beside any aggregate.
-            return [self._count(self.text)] == limit
+            self._db.sql(self.unparse(with_column))  # A bare column is an error beside any aggregate.
+            return [self._count(self.unparse(select))] == limit
         except duckdb.BinderException:
             return False  # Or a later record may have a missing field.
         except duckdb.ConversionException, duckdb.InvalidInputException:
@@ -211,7 +246,7 @@ class Query:
             return []
         return [] if None in values else values
 
-    def _parse(self, text: str) -> Node:
+    def parse(self, text: str) -> Node:
         tree = json.loads(self._db.execute("select json_serialize_sql(?)", [text]).fetchall()[0][0])
         if tree["error"] or len(tree["statements"]) != 1:
             cause = f": {tree['error_message']}" if tree.get("error_type") == "parser" else ""
@@ -221,7 +256,7 @@ class Query:
         node: Node = tree["statements"][0]["node"]
         return node
 
-    def _unparse(self, node: Node) -> str:
+    def unparse(self, node: Node) -> str:
         tree = json.dumps({"error": False, "statements": [{"node": node}]})
         return str(self._db.execute("select json_deserialize_sql(?)", [tree]).fetchall()[0][0])
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import duckdb
 
@@ -11,8 +11,10 @@ from commands.sql.fields import Problem
 from commands.sql.syntax import Query
 
 # Quotes and backslashes are ignored, because a variant may show the same key without its JSON quotes.
+# So are the names of the columns, which DuckDB derives from their expressions.
 _CHECKSUM: Final = r"""
-select count(*), sum(hash(regexp_replace(to_json(_result_row)::text, '["\\]', '', 'g'))) from query(?) _result_row
+select count(*), sum(hash(place, regexp_replace(cells, '["\\]', '', 'g')))
+from (select {position} as place, to_json(row(*columns(*)))::text as cells from query(?))
 """
 
 
@@ -24,22 +26,30 @@ def settle(
     The statements in `preparations` apply only to the variant. The problem is not certain if the results cannot be
     compared.
     """
-    if not query.is_repeatable:
-        return [Problem(text, is_certain=False)]
+    is_same = compare_results(db, query.text, variant, preparations) if query.is_repeatable else None
+    return [] if is_same else [Problem(text, is_certain=is_same is not None)]
+
+
+def compare_results(
+    db: duckdb.DuckDBPyConnection,
+    original: str,
+    variant: str,
+    preparations: Sequence[str] = (),
+    *,
+    is_ordered: bool = False,
+) -> bool | None:
+    """Returns whether two queries have the same rows, or None if one of them fails."""
+    checksum = _CHECKSUM.format(position="row_number() over ()" if is_ordered else "0")
     [(threads,)] = db.execute("select current_setting('threads')").fetchall()
     db.execute("set threads = 1")  # Several threads may round a sum, or order a list, differently in each run.
     db.begin()  # now() stays the same in a transaction.
     try:
-        original = _compute_checksum(db, query.text)
+        expected = db.execute(checksum, [original]).fetchall()
         for each in preparations:
             db.execute(each)
-        return [] if _compute_checksum(db, variant) == original else [Problem(text, is_certain=True)]
+        return db.execute(checksum, [variant]).fetchall() == expected
     except duckdb.Error:
-        return [Problem(text, is_certain=False)]
+        return None
     finally:
         db.rollback()
         db.execute("set threads = ?", [threads])
-
-
-def _compute_checksum(db: duckdb.DuckDBPyConnection, text: str) -> list[Any]:
-    return db.execute(_CHECKSUM, [text]).fetchall()

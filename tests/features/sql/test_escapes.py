@@ -30,6 +30,9 @@ def test_unescape_finds_the_text_and_a_search_without_it_fails(sql):
         ("position('ó' in _value) > 0", None),
         (r"regexp_matches(_value, 'ó\w')", None),
         ("_headers::text like '%ó%'", None),
+        ("regexp_extract(_value, 'Kraków') <> ''", None),
+        ("len(regexp_extract_all(_value, 'Kraków')) > 0", None),
+        ("regexp_extract(_value, 'Köln-ó') <> ''", 0),
         ("mixed like 'o%'", None),
         ("mixed = '5'", None),
         ("_value like '%Łódź%' and _offset > 0", 0),
@@ -56,3 +59,10 @@ def test_a_search_fails_only_if_a_hidden_match_changes_its_result(sql, condition
 def test_a_search_that_cannot_be_repeated_only_warns(sql):
     sql.fill("sampled", [json.dumps({"city": "Kraków"})])
     assert sql.rows("select random() from sampled where _value like '%ó%'") == [] and "hide a match" in sql.errors
+
+
+@pytest.mark.extended
+def test_a_selected_search_passes_and_a_replacement_only_warns(sql):
+    sql.fill("replaced", [json.dumps({"city": "Kraków"})])
+    assert (sql.rows("select _value like '%Köln-ó%' from replaced"), sql.errors) == ([[False]], "")
+    assert sql.rows("select regexp_replace(_value, 'ó', 'o') from replaced") and "hide a match" in sql.errors

@@ -49,6 +49,8 @@ def test_a_star_fails_if_fields_have_no_column(sql):
     [
         ("json", '{"a": 1.5, "x": 12345678901234567.89}', "DECIMAL(38,2)", "12345678901234567.89"),
         ("json", '{"a": 1.5, "x": -0.1234567890123456789}', "DECIMAL(38,19)", "-0.1234567890123456789"),
+        ("json", '{"a": 1.5, "s": "\\"1", "x": 99999999999999.99}', "DECIMAL(38,2)", "99999999999999.99"),
+        ("csv", "a,x\n1.5,99999999999999.99", "DECIMAL(38,20)", "99999999999999.99000000000000000000"),
         ("csv", "a,x\n1.5,0.1234567890123456789", "VARCHAR", "0.1234567890123456789"),
         ("csv", "a,x\n1.5,2026-01-31T10:00:00.123456789+01", "TIMESTAMPTZ_NS", "2026-01-31 09:00:00.123456789+00"),
     ],
@@ -69,9 +71,37 @@ def test_what_a_double_holds_is_not_taken_for_rounded(sql):
         "0.00012345678901234567",
         "1.5000000000000000000",
         "1e300",
+        "1.000000000000000056e-01",
+        "99999999999999.98",
+        "1.9999999999999998E23",
     ]
     sql.fill("doubles", [f'{{"x": {each}, "s": "0.1234567890123456789"}}' for each in numbers])
     assert (sql.rows("select x from doubles"), sql.errors) == ([[float(each)] for each in numbers], "")
+
+
+def test_doubles_in_a_csv_file_are_not_rounded_and_the_advice_keeps_numbers(sql, tmp_path):
+    file = tmp_path / "a.csv"
+    file.write_text("lat,long\n1.000000000000000056e-01,33.333333333333333333\n")
+    assert sql.rows(f"select avg(lat) from '{file}'") == [[0.1]]
+    assert sql.run(f"select avg(long) from '{file}'")[0] == 1 and "--type 'long=DECIMAL(38,20)'" in sql.errors
+    assert sql.rows(f"select avg(long) from '{file}'", "--type", "long=DECIMAL(38,20)")
+
+
+@pytest.mark.parametrize(
+    ("query", "code"),
+    [
+        ("select sum(v) from {} where t > '2026-01-01'", 0),
+        ("select date_trunc('hour', t), t::date, sum(v) from {} group by 1, 2", 0),
+        ("select sum(v) from {} where t > '2026-01-01 10:00:00.123456Z'", 1),
+        ("select t from {} where t > '2026-01-01'", 1),
+        ("from {} where t > '2026-01-01'", 1),
+    ],
+)
+def test_nanoseconds_count_only_if_the_query_can_notice_them(sql, tmp_path, query, code):
+    file = tmp_path / "a.jsonl"
+    file.write_text('{"t": "2026-01-01T10:00:00.123456789Z", "v": 1}')
+    assert sql.run(query.format(f"'{file}'"))[0] == code
+    assert ("rounded" in sql.errors) == bool(code)
 
 
 def test_a_nested_value_that_is_no_object_is_a_loss(sql):

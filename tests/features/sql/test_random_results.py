@@ -142,3 +142,21 @@ def test_an_ordinary_topic_never_fails(sql, seed):
         finally:
             is_done.set()
         busy.result()
+
+
+def test_an_open_transaction_fails_only_a_query_that_may_need_the_records_behind_it(sql):
+    transactional = start_transactional(sql, "held")
+    sql.fill("held", [json.dumps({"n": n}) for n in range(3)])
+    transactional.begin_transaction()
+    transactional.produce("held", '{"n": -1}')
+    assert transactional.flush(DEADLINE_S) == 0
+    plain = Producer({"bootstrap.servers": sql.bootstrap})
+    plain.produce("held", '{"n": 3}')
+    assert plain.flush(DEADLINE_S) == 0
+    no_wait = ("--transaction-wait", "0s")
+    assert sql.rows("describe held", *no_wait)[0][0] == "n" and "open transaction" in sql.errors
+    for order in "_offset", "_partition, _offset":
+        assert (sql.rows(f"select n from held order by {order} limit 2", *no_wait), sql.errors) == ([[0], [1]], "")
+    for rest in "_offset limit 4", "_offset limit 2 offset 2", "_offset desc limit 2", "n limit 2":
+        assert sql.run(f"select n from held order by {rest}", *no_wait) == (1, "") and "open transaction" in sql.errors
+    transactional.abort_transaction(DEADLINE_S)
