@@ -261,10 +261,14 @@ DIFFERENCES: tuple[Difference, ...] = (
     _fixed_later(
         "ShareFetch", "A negative number of records is INVALID_REQUEST.", "Apache Kafka 4.4.0 returns no records."
     ),
-    _fixed_later(
+    Difference(
         "IncrementalAlterConfigs",
+        "every_key_of_a_group",
+        r"errors\.deadletterqueue\.topic\.name', 0, '127\.0\.0\.1:5'",
         "A dead letter topic must have a valid name.",
         "Apache Kafka 4.4.0 stores the name, and fails to write the dead letters.",
+        kafka=is_(0),
+        here=is_(40),
     ),
     _fixed_later(
         "PushTelemetry",
