@@ -54,6 +54,13 @@ ROWS: Final = (
     Row("three-bulk-12", _BULK, loads.send_in_bulk, 12, setup=_THREE),
     Row("three-small-100", _STEADY, loads.send_steadily, 100, 20, _THREE),
     Row("flush-ms-bulk-1", f"{_BULK}, `log.flush.interval.ms=1000`", loads.send_in_bulk, 1, setup=_TIMED_FLUSH),
+    Row(
+        "flush-ms-three-12",
+        f"{_BULK}, `log.flush.interval.ms=1000`",
+        loads.send_in_bulk,
+        12,
+        setup=_TIMED_FLUSH._replace(nodes=3),
+    ),
     Row("flush-ms-small-100", f"{_STEADY}, `log.flush.interval.ms=1000`", loads.send_steadily, 100, 20, _TIMED_FLUSH),
 )
 """Rows with the same setup follow each other, and share their nodes."""

@@ -84,6 +84,7 @@ def deployed(setup: Setup, checkout: Path | None, directory: Path, client: Clien
         for node in cluster.nodes.values():
             if checkout is not None:
                 node.storage_tool = program_of(checkout)
+                node.has_default_syncs = True
             if setup.disk != PLAIN:
                 volumes.append(stack.enter_context(mounted_volume(node.disk, VOLUMES[setup.disk])))
         stack.enter_context(running_cluster(cluster))

@@ -87,12 +87,15 @@ class ClusterNode(ServerProcess):
             **self.extra,
         }
 
+    has_default_syncs = False
+    """Whether it syncs as a user's node does. Otherwise it syncs only if a setting asks for that."""
+
     def kafka_command(self) -> list[str]:
         return java_command("kafka.Kafka", first=[logger_jar()], heap="512m", with_programs=False)
 
     def command(self) -> list[str]:
         on_host = [] if self.cluster.network is None else self.cluster.network.run_in(self.id)
-        unsynced = [] if "--durable" in self.flags else choose_unsynced_flags(self.checkout)
+        unsynced = [] if self.has_default_syncs or "--durable" in self.flags else choose_unsynced_flags(self.checkout)
         serve = [sys.executable, "-m", self.module, "serve", "--no-environment", *unsynced, *self.flags]
         return [*on_host, *(self.kafka_command() if self.is_kafka else serve), str(self.properties_file)]
 
