@@ -49,7 +49,7 @@ class DiskTimer:
         """
         self._longest = -math.inf, 0.0
         self._long_waits: deque[float] = deque(maxlen=SYNCS_KEPT)
-        """The latest long waits of writes for their syncs, without a pause between them. Only the event loop uses these."""
+        """The latest long waits of writes for their syncs, since the last pause. Only the event loop uses these."""
         self._long_waits_since_s = self._last_wait_s = -math.inf
         self.native_sync_ages: list[Callable[[], float]] = []
         """For each pool of the C extension, a callback that returns the age in seconds of its oldest running sync.

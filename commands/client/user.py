@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from client.advice import command
 from client.errors import ClientError
-from client.name_matching import UnknownNameError, is_pattern, match_names
+from client.name_matching import is_pattern, match_names
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.terminal.questions import ask, confirm, describe_names
@@ -126,7 +126,7 @@ def delete_users(options: argparse.Namespace) -> int:
         absent = [each for each in options.names if each not in users and not is_pattern(each)]
         left = [each for each in find_leftovers(client, absent) if each.describe()] if absent else []
         if left and not options.with_acls:
-            raise UnknownNameError(f"There is no user {left[0].user}, but that name has ACLs or quotas. {_REMOVE_LEFT}")
+            raise ClientError(f"There is no user {left[0].user}, but that name has ACLs or quotas. {_REMOVE_LEFT}")
         without_password = {each.user for each in left}
         wanted = [each for each in options.names if each not in without_password]
         with_password = match_names(wanted, users, "user") if wanted else []

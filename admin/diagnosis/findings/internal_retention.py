@@ -10,7 +10,8 @@ from admin.diagnosis.findings.addresses import suggest_change
 from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from config.internal_retention import find_losing_changes, list_keeping_settings
-from protocol.internal_topics import INTERNAL_TOPICS
+from config.retention import RETENTION_MS
+from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -21,12 +22,17 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         keeping = list_keeping_settings(is_compacted=internal.is_compacted)
         losing = find_losing_changes(keeping, topic.expiry, is_compacted=internal.is_compacted)
         if keys := [key for key in losing if key in keeping]:
+            severity, loss = Severity.CRITICAL, f"so it can lose records that {internal.users} need"
+            if topic.name == REMOTE_LOG_METADATA_TOPIC and keys == [RETENTION_MS]:  # A broker's setting allows this.
+                severity, loss = Severity.NOTE, "which is safe only while each tiered topic has a shorter retention"
             present = " and ".join(f"{key}={topic.expiry[key]}" for key in keys)
-            names = (topic.name, *(f"{key}={keeping[key]}" for key in keys))
+            # Another policy can put a limit into effect that does nothing now.
+            wrong = [key for key, value in keeping.items() if topic.expiry.get(key, value) != value]
+            names = (topic.name, *(f"{key}={keeping[key]}" for key in wrong))
             yield Finding(
                 kinds.INTERNAL_TOPIC_EXPIRES,
-                Severity.CRITICAL,
-                f"the internal topic {topic.name} has {present}, so it can lose records that {internal.users} need",
+                severity,
+                f"the internal topic {topic.name} has {present}, {loss}",
                 advise("make it keep them", suggest_change(snapshot, "config", "set", "topic", names=names)),
                 subject=topic.name,
             )
