@@ -11,6 +11,9 @@ from tests.faults.simulation.power_cluster import DURABLE, LEDGER
 from tests.faults.simulation.transaction_history import Outcome
 from tests.faults.simulation.transactional_producer import NEWER
 
+JOURNAL_VOID_S = 20
+"""After this time, the journal no longer has the records, so a start cannot restore them."""
+
 
 async def read_report(cluster):
     await cluster.until(lambda: cluster.safeguards(1), 10)
@@ -72,6 +75,7 @@ LOST_ENDS = {
 async def test_it_continues_at_its_recorded_end(cluster, state, lost):
     change, kept = LOST_ENDS[lost]
     await cluster.fill()
+    await asyncio.sleep(JOURNAL_VOID_S)
     await cluster.damage(state, lambda: change(cluster.folder(1)))
     assert f"without the offsets {kept} to 29" in (await read_report(cluster)).detail
     assert cluster.adjustments.endswith(": 1 (events-0 continues at 30)")
@@ -104,7 +108,7 @@ async def test_transactions_are_adjusted(cluster, state, lost):
         assert await producer.end(is_commit=True) is Outcome.OK
     else:
         await producer.send(0, [b"lost"])
-    await asyncio.sleep(3)
+    await asyncio.sleep(JOURNAL_VOID_S)
     await cluster.damage(state, lambda: folder.change(-1, lambda data: data[:size]))
     assert await cluster.read_ledger() == [[b"paid"] if lost == "marker" else []] * 2
 
