@@ -25,7 +25,7 @@ from commands.sql.store import FIELDS
 from commands.sql.syntax import Node, Query, calls, quote, walk
 from commands.sql.table import META, Table
 from commands.sql.usage import find_usage
-from commands.sql.variants import compare_results
+from commands.sql.variants import can_run, compare_results
 
 _NUMBER: Final = f"if(regexp_full_match(x, '{scalar_types.NUMBER_FORMS[DOUBLE]}'), try_cast(x as double), null)"
 _TIME: Final = "try_cast(upper(x) as timestamptz)"
@@ -37,6 +37,9 @@ _ANY_NUMBER: Final = f"""if({scalar_types.NUMERIC_TEXT},
     coalesce(try_cast(replace(x, ',', '.') as double), try_cast(replace(x, ',', '') as double)), null)"""
 _ANY_READINGS: Final = [f"coalesce({_ANY_NUMBER}, if(len({_REGIONAL_DAY}) > 0, epoch({each}), null))" for each in _DAYS]
 """The readings of text whose origin is unknown."""
+_FAIL_IF_READABLE: Final = """if(regexp_matches(x, '^( *[-+]?[0-9][-+0-9.,eE]* *$|[0-9]+[-/.][0-9]+[-/.][0-9]{4})'),
+    ('no' || x)::double, null)"""
+"""A reading that fails for all text that `_ANY_READINGS` can read, and is much cheaper."""
 _THOUSANDS_LAYOUT: Final = re.compile(r" *[-+]?0{1,3}(,000)+(\.0*)? *")
 
 
@@ -190,8 +193,20 @@ class _OrderCheck:
             outcomes.add(compare_results(self._db, variant, variant, definitions, is_ordered=is_ordered))
         return outcomes
 
+    def _orders_only_words(self, sortings: list[Sorting]) -> bool:
+        """Whether one run shows that no sorted value is a number or a date, which saves four slower runs."""
+        keys = [(each, "_sort_key_words") for each in sortings]
+        try:
+            variant = rewrite_with_keys(self._query, keys, len(self._result_columns))
+        except duckdb.Error:
+            return False
+        self._db.execute(";".join(define_key("_sort_key_words", _FAIL_IF_READABLE)))
+        return self._query.is_repeatable and can_run(self._db, variant)
+
     def _check_untraced(self, sortings: list[Sorting]) -> Iterator[Problem]:
         """Only warns, because text of unknown origin may be an id, or may have been cast on purpose."""
+        if self._orders_only_words(sortings):
+            return
         outcomes = self._compare_orders([(each, _ANY_READINGS) for each in sortings])
         if False in outcomes:
             expressions = [expression for each in sortings for expression in each.expressions]

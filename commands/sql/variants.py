@@ -30,6 +30,15 @@ def settle(
     return [] if is_same else [Problem(text, is_certain=is_same is not None)]
 
 
+def can_run(db: duckdb.DuckDBPyConnection, variant: str) -> bool:
+    """Returns whether a query computes and orders all its rows without an error."""
+    try:
+        db.execute(_CHECKSUM.format(position="row_number() over ()"), [variant]).fetchall()
+    except duckdb.Error:
+        return False
+    return True
+
+
 def compare_results(
     db: duckdb.DuckDBPyConnection,
     original: str,
