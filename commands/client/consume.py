@@ -254,7 +254,9 @@ def _consume_in_group(options: argparse.Namespace) -> int:
         client.close()  # Its connections would be idle. It connects again if it is needed.
         # The group's next run continues at the transaction, so no record is lost.
         wait = _transaction_wait(client, ResultRule(is_accepted=True), options, bounds, settings)
-        source = GroupConsumer({**settings, "topic.blacklist": selection.passed_over}, selection.subscription, client)
+        source = GroupConsumer(
+            {**settings, "topic.blacklist": selection.passed_over}, selection.subscription, client, partitions
+        )
         reading = BoundedReadLoop(
             source, bounds, wait, output.print_records, options.num, has_one_topic=selection.has_one_topic
         )
@@ -338,8 +340,9 @@ def _consume_queue(options: argparse.Namespace) -> int:
     outcome = Acknowledgement[(options.ack or "accept").upper()]
     queue = QueueOptions(options.queue, {each.topic for each in partitions}, outcome, options.until is not None)
     client = client_of(options, TIMES)
-    with AbortedFilter(client, options.queue, options.result_rule, options.transaction_wait_s) as aborted:
+    with AbortedFilter(client, options.queue, options.transaction_wait_s) as aborted:
         if settings["isolation.level"] == READ_COMMITTED:
+            aborted.wait_before_reading(partitions)
             queue = queue._replace(is_aborted=aborted.is_aborted)
         if options.until is not None:
             held = HeldRecords(client, options.queue, partitions, options.transaction_wait_s)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Collection, Mapping, Sequence, Set
 from contextlib import suppress
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
@@ -27,12 +27,19 @@ DESCRIBE_TIMEOUT_S: Final = 3.0
 
 
 class GroupConsumer:
-    def __init__(self, settings: Mapping[str, Any], subscription: Sequence[str], client: Client | None = None) -> None:
+    def __init__(
+        self,
+        settings: Mapping[str, Any],
+        subscription: Sequence[str],
+        client: Client | None = None,
+        partitions: Collection[TopicPartition] = (),
+    ) -> None:
         """Joins the group that the librdkafka `settings` name. The caller must call `close`.
 
-        Under group.protocol=consumer, librdkafka does not report an empty assignment. `client` is used to look it up.
+        librdkafka does not tell whether an assignment will stay empty. So `client` is used to look up whether other
+        members have all the subscribed `partitions`.
         """
-        self._client = client if settings.get("group.protocol", "").lower() == "consumer" else None
+        self._client, self._partitions = client, partitions
         self._describes_next_s = time.monotonic() + DESCRIBE_INTERVAL_S
         self._library = library()
         self._group: str = settings["group.id"]
@@ -43,13 +50,12 @@ class GroupConsumer:
         """It is empty if the assignment must be read from librdkafka again."""
         self.has_empty_assignment = False
         """Whether the latest rebalance has finished, and has given this member no partition."""
-        self._has_joined = False
         self._at_end: dict[TopicPartition, int] = {}
         own = {"enable.auto.offset.store": False, "enable.partition.eof": True, "error_cb": self._on_error}
         with as_client_errors():
             self._consumer: confluent_kafka.Consumer = self._library.Consumer({**settings, **own})
             try:
-                self._consumer.subscribe(list(subscription), on_assign=self._on_assign, on_revoke=self._on_revoke)
+                self._consumer.subscribe(list(subscription), on_assign=self._on_change, on_revoke=self._on_change)
             except BaseException:
                 self._consumer.close()
                 raise
@@ -80,7 +86,7 @@ class GroupConsumer:
     def assignment(self) -> Set[TopicPartition] | None:
         if not self._assigned:
             self._assigned = {TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()}
-        self.has_empty_assignment = not self._assigned and (self._has_joined or self._is_described_as_idle())
+        self.has_empty_assignment = not self._assigned and self._is_described_as_idle()
         return self._assigned if self._assigned or self.has_empty_assignment else None
 
     def ends(self) -> Mapping[TopicPartition, EndOfPartition]:
@@ -94,7 +100,7 @@ class GroupConsumer:
         """Does nothing, because the group assigns new partitions."""
 
     def _is_described_as_idle(self) -> bool:
-        """Whether the coordinator says that the group is stable, and that this member has no partitions."""
+        """Whether the coordinator says that the group is stable, and that other members have all partitions."""
         if self._client is None or time.monotonic() < self._describes_next_s:
             return False
         group = None
@@ -104,7 +110,10 @@ class GroupConsumer:
         if group is None or group.state != "Stable":
             return False
         member_id = self._consumer.memberid()
-        return any(each.id == member_id and not (each.assignment or each.target) for each in group.members)
+        is_idle = any(each.id == member_id and not (each.assignment or each.target) for each in group.members)
+        # A cooperative group is stable between the rebalance that revokes a partition and the one that assigns it.
+        owned = {partition for each in group.members for partition in each.assignment}
+        return is_idle and owned.issuperset(self._partitions)
 
     def _fetch(self, timeout_s: float) -> None:
         # librdkafka waits until it has the requested number of messages.
@@ -153,15 +162,7 @@ class GroupConsumer:
         else:
             warn_of_error(error)
 
-    def _on_assign(self, _: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
-        self._has_joined = True
-        self._forget(partitions)
-
-    def _on_revoke(self, _: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
-        self._has_joined = False
-        self._forget(partitions)
-
-    def _forget(self, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
+    def _on_change(self, _: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
         self._assigned = set()
         for each in partitions:
             self._at_end.pop(TopicPartition(each.topic, each.partition), None)

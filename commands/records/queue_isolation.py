@@ -30,15 +30,16 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SHARE_ISOLATION: Final = "share.isolation.level"
+LOCKED_WAIT_MAX_S: Final = 10.0
+"""The longest wait for an open transaction while its records are locked. A lock lasts 30 s by default."""
 STALL_S: Final = 30.0
 _LAST_OFFSET: Final = 1 << 62
 
 
 class AbortedFilter:
-    def __init__(self, client: Client, group: str, rule: ResultRule, wait_s: float) -> None:
-        """`wait_s` is how long to wait for an open transaction. Its records are locked meanwhile."""
-        self._client, self._group = client, group
-        self._rule, self._wait_s = rule, wait_s
+    def __init__(self, client: Client, group: str, wait_s: float) -> None:
+        """`wait_s` is how long to wait for an open transaction."""
+        self._client, self._group, self._wait_s = client, group, wait_s
         self._reader = RangeReader(client, FetchConfig(max_wait_ms=100, is_committed=True, prefetches=False), STALL_S)
         self._known: dict[TopicPartition, tuple[range, list[range]]] = {}
         """For each partition, the offsets that the latest fetch has covered, and those of its committed batches."""
@@ -49,28 +50,33 @@ class AbortedFilter:
     def __exit__(self, *details: object) -> None:
         self._reader.__exit__(*details)
 
-    def is_aborted(self, records: Records, is_stopping: Callable[[], bool]) -> bool | None:
-        """Whether records of one batch must be left out.
+    def wait_before_reading(self, partitions: Collection[TopicPartition]) -> None:
+        """Waits for the open transactions at which the queue stands. Raises ClientError if one stays open.
 
-        If their transaction stays open, the result rule decides between ClientError and a result of None.
+        A read would use up a delivery attempt of their records, so a few repeated commands would lose them.
         """
+        blocked = _find_blocked(self._client, partitions)
+        if not blocked or self._has_own_level:
+            return
+        for where, position in positions_of(self._client, self._group, SHARE).items():
+            held = blocked.get(where)
+            if held and position.offset <= held.start and position.lag == len(held):
+                self._fetch(where, held.start, self._wait_s)
+
+    def is_aborted(self, records: Records) -> bool:
+        """Whether records of one batch must be left out. Raises ClientError if their transaction stays open."""
         if not records.is_transactional or self._has_own_level:
             return False
         where, offset = records.partition, records.offsets()[0]
         if where not in self._known or offset not in self._known[where][0]:
-            fetched = self._fetch(where, offset, is_stopping)
-            if fetched is None:
-                return None
-            self._known[where] = fetched
+            self._known[where] = self._fetch(where, offset, min(self._wait_s, LOCKED_WAIT_MAX_S))
         committed = self._known[where][1]
         at = bisect_right(committed, offset, key=lambda each: each.start)
         return not (at and offset in committed[at - 1])
 
-    def _fetch(
-        self, where: TopicPartition, offset: int, is_stopping: Callable[[], bool]
-    ) -> tuple[range, list[range]] | None:
-        until_s = time.monotonic() + self._wait_s
-        while not is_stopping():
+    def _fetch(self, where: TopicPartition, offset: int, wait_s: float) -> tuple[range, list[range]]:
+        until_s = time.monotonic() + wait_s
+        while True:
             (part,) = self._reader.read_first_parts({where: range(offset, _LAST_OFFSET)})
             if part.missing is not Missing.BEYOND_END:
                 try:
@@ -78,13 +84,10 @@ class AbortedFilter:
                 except DecodeError as error:
                     raise damage_error(part.fetched, error) from None
             if time.monotonic() > until_s:
-                self._rule.reject(
-                    f"An open transaction holds back records of {where}, so the read of the queue ends here",
-                    remedy=f"To make the queue wait for it, run `{share_isolation_command(self._group)}`. "
-                    "--read-uncommitted gets the records now, and --transaction-wait lengthens the wait",
+                raise ClientError(
+                    f"An open transaction holds back records of {where}. To make the queue wait for it, run "
+                    f"`{share_isolation_command(self._group)}`. To get them now, add --read-uncommitted"
                 )
-                break
-        return None
 
     @cached_property
     def _has_own_level(self) -> bool:
@@ -101,18 +104,25 @@ class HeldRecords:
         # The group's next run continues at the transaction, so no record is lost.
         self._wait = TransactionWait(client, ResultRule(is_accepted=True), wait_s)
         self._held: dict[TopicPartition, range] = {}
-        ends = offsets_at(client, partitions, LATEST)
-        stable = offsets_at(client, partitions, LATEST, isolation=1)
-        blocked = [each for each in partitions if stable[each] < ends[each]]
+        blocked = _find_blocked(client, partitions)
         if blocked and _read_own_level(client, group) in ("read_committed", None):
             starts = {each: position.offset for each, position in positions_of(client, group, SHARE).items()}
-            self._held = {each: range(max(stable[each], starts.get(each, 0)), ends[each]) for each in blocked}
+            self._held = {
+                each: range(max(held.start, starts.get(each, 0)), held.stop) for each, held in blocked.items()
+            }
 
     def wait(self, is_stopping: Callable[[], bool]) -> bool:
         """Waits once for the transactions, and warns of those that stay open. Returns whether more can be read."""
         held, self._held = self._held, {}
         ends = self._wait.find_ends(held, is_stopping)
         return any(ends[each] > offsets.start for each, offsets in held.items())
+
+
+def _find_blocked(client: Client, partitions: Collection[TopicPartition]) -> dict[TopicPartition, range]:
+    """Returns the offsets from the first open transaction to the end, for each partition that has one."""
+    ends = offsets_at(client, partitions, LATEST)
+    stable = offsets_at(client, partitions, LATEST, isolation=1)
+    return {each: range(stable[each], ends[each]) for each in partitions if stable[each] < ends[each]}
 
 
 def _read_own_level(client: Client, group: str) -> str | None:

@@ -46,11 +46,8 @@ class QueueOptions(NamedTuple):
     ends_when_drained: bool = False
     rejects_unprintable: bool = False
     """Whether an unprintable record is rejected. If False, such a record ends the command."""
-    is_aborted: Callable[[Records, IsStopping], bool | None] | None = None
-    """A function that tells the batches to leave out, if the share group also delivers aborted ones.
-
-    It returns None if the transaction is still open, which ends the read.
-    """
+    is_aborted: Callable[[Records], bool] | None = None
+    """A function that tells the batches to leave out, if the share group also delivers aborted ones."""
     await_held_records: Callable[[IsStopping], bool] | None = None
     """A function that waits for open transactions when the queue seems drained, and returns whether to read on."""
 
@@ -132,16 +129,9 @@ class ShareReadLoop(ReadLoop[QueueConsumer]):
         self._print_records = print_records
         self._drained_since_s: float | None = None
         """The source's `empty_since_s` when the queue was last found to be drained."""
-        self._is_at_open_transaction = False
 
     def wanted(self, records: Records) -> Records:
-        if self._queue.is_aborted is None:
-            return records
-        is_aborted = self._queue.is_aborted(records, self._is_stopping)
-        if is_aborted is None:
-            self._is_at_open_transaction = True
-            return records.part(0, 0)  # Without an outcome, they return to the queue.
-        if not is_aborted:
+        if self._queue.is_aborted is None or not self._queue.is_aborted(records):
             return records
         # A rejected record could become a dead letter, which is an ordinary record.
         outcome = Acknowledgement.ACCEPT if self._queue.outcome is Acknowledgement.REJECT else self._queue.outcome
@@ -160,8 +150,6 @@ class ShareReadLoop(ReadLoop[QueueConsumer]):
         return text
 
     def is_over(self) -> bool:
-        if self._is_at_open_transaction:
-            return True
         if self._maximum is not None:
             self._source.records_max = min(self._maximum - self.count, RECORDS_MAX)
         since_s = self._source.empty_since_s

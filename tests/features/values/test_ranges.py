@@ -149,9 +149,9 @@ def test_a_queue_prints_no_record_of_an_open_transaction(tools):
         client.begin_transaction()
         send(client, topic, numbered(2))
         now = ("--transaction-wait", "0s")
-        assert tools.consume_values(topic, "-e", "-q", group, "--allow-partial", *now) == [1]
-        assert "warning: An open transaction holds back records" in tools.warnings
-        assert tools.run("consume", topic, "-n", 2, "-q", new_name(), "-f", "%v", *now, code=1) == "1"
+        assert tools.run("consume", topic, "-n", 2, "-q", group, "-f", "%v", *now, code=1) == "1"
+        for _ in range(6):  # A record has only five delivery attempts.
+            assert tools.run("consume", topic, "-e", "-q", group, "--allow-partial", *now, code=1) == ""
         assert "share.isolation.level=read_committed" in tools.warnings and "--read-uncommitted" in tools.warnings
         client.commit_transaction()
     assert tools.consume_values(topic, "-n", 1, "-q", group) == [2]
@@ -260,11 +260,18 @@ def test_records_that_were_deleted_before_a_read_are_reported(tools, monkeypatch
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_read_with_an_end_ends_if_other_members_have_all_partitions(tools, protocol):
-    topic, group, is_done = timed(tools, 1), new_name(), threading.Event()
+@pytest.mark.parametrize("partitions", [1, 2])
+def test_a_read_with_an_end_reads_its_share_beside_another_member(tools, protocol, partitions):
+    topic, group, is_done = new_name(), new_name(), threading.Event()
+    tools.broker.create_topic(topic, partitions)
+    with tools.stock_producer() as client:
+        for partition in range(partitions):
+            client.produce(topic, b"1", partition=partition)
+        client.flush(DEADLINE_S)
     # The sticky assignors leave the partition with its owner.
     classic = {"partition.assignment.strategy": "cooperative-sticky", "heartbeat.interval.ms": 100}
     settings = classic if protocol == "classic" else {"group.protocol": protocol}
+    settings["enable.auto.commit"] = False
     with closing(group_consumer(tools.broker.bootstrap_servers, group, settings)) as owner:
         owner.subscribe([topic])
         wait_until(lambda: owner.poll(0.05) is not None or owner.assignment(), "the partition is assigned")
@@ -277,11 +284,11 @@ def test_a_read_with_an_end_ends_if_other_members_have_all_partitions(tools, pro
         try:
             options = [f"-Xgroup.protocol={protocol}"]
             options += ["-Xpartition.assignment.strategy=CooperativeStickyAssignor"] * (protocol == "classic")
-            assert tools.consume_values(topic, "-e", "-g", group, *options) == []
+            assert tools.consume_values(topic, "-e", "-g", group, *options) == [1] * (partitions - 1)
         finally:
             is_done.set()
             polling.join()
-    assert "its other members have them all" in tools.warnings
+    assert ("its other members have them all" in tools.warnings) == (partitions == 1)
 
 
 def test_an_export_lacks_a_group_only_if_that_is_accepted(tools, monkeypatch):
