@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections import Counter
 
 from broker.node.formatting import METADATA_DIRECTORY
+from protocol.extensions.files import LAST_RUN
 from storage.checkpoints import META_PROPERTIES
 from tests.support.node_in_memory import DATA, Life, Machine
 
@@ -19,7 +20,8 @@ FIRST_START = Counter(
     {
         "/": 1,
         "/barnabas-in-memory": 1,
-        DATA: 5,
+        DATA: 6,
+        f"{DATA}/{LAST_RUN}": 1,
         f"{DATA}/{META_PROPERTIES}": 1,
         METADATA: 3,
         f"{METADATA}/00000000000000000000-0000000000.checkpoint": 1,

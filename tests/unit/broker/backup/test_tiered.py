@@ -8,6 +8,10 @@ from msgspec.structs import replace
 
 from broker.backup import check_jobs, checker
 from broker.environment.store_clients import CONCURRENCY, Lane
+from protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+)
 from restore.tiered import TieredAccess
 from restore.verification import verify
 from storage.backup.state import full_point
@@ -159,6 +163,14 @@ async def create_tiered(cluster):
     await cluster.until_backed_up()
 
 
+async def move_to(cluster, topic, machine):
+    request = AlterPartitionReassignmentsRequest
+    partition = request.ReassignablePartition(partition_index=0, replicas=[machine.id])
+    move = request(topics=[request.ReassignableTopic(name=topic, partitions=[partition])])
+    await cluster.ask(machine, move, 0, AlterPartitionReassignmentsResponse)
+    await cluster.until(lambda: cluster.leader(topic) is machine)
+
+
 async def check_segments_outlive(cluster, number):
     tiered = cluster.store.view(parse_url("s3://bucket/tiered"))
 
@@ -175,8 +187,8 @@ def test_a_clock_that_is_behind_at_the_start_deletes_no_segments_of_retained_poi
     @run(size, **TIERED, rlmm_config_remote_log_metadata_topic_replication_factor=1)
     async def scenario(cluster):
         await create_tiered(cluster)
-        machine = cluster.leader("__remote_log_metadata")  # It dates the deletion.
-        assert machine is cluster.machines[-1]
+        machine = cluster.machines[-1]
+        await move_to(cluster, "__remote_log_metadata", machine)  # Its leader dates the deletion.
 
         def wall_ms(clock, right=LifeClock.wall_ms):
             return right(clock) - (150_000 if clock._life.host == machine.host else 0)

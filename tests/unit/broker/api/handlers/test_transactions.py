@@ -222,9 +222,9 @@ async def test_ending_transactions(node: MiniNode, client: WireClient, version: 
         assert node.replicas.replica("t", partition).log.log_end_offset == 1, "its marker"
     again = await end(client, producer_id, epoch, version, is_commit=is_commit)
     assert (again.error_code, again.producer_id, again.producer_epoch) == (NONE, *expected)
-    assert (await end(client, producer_id, epoch, version, is_commit=not is_commit)).error_code == (
-        ErrorCode.INVALID_TXN_STATE
-    )
+    # From version 5 on, a commit after an abort looks like one after the transaction's timeout.
+    refusal = FENCED if version >= 5 and not is_commit else ErrorCode.INVALID_TXN_STATE
+    assert (await end(client, producer_id, epoch, version, is_commit=not is_commit)).error_code == refusal
 
 
 async def test_a_new_producer_aborts_the_transaction_of_its_predecessor(client: WireClient) -> None:
