@@ -16,6 +16,7 @@ from playwright.sync_api import expect
 
 from docs.site.hooks import OUTSIDE_PAGES
 from hatch_build import REPOSITORY_VARIABLE
+from ops.release.published_pages import REPLACEMENTS
 from tests.features.console.browser import chromium, tab
 from tests.support.launcher import ROOT
 from tests.support.manual import PAGES
@@ -122,9 +123,7 @@ def test_the_address_of_the_repository_switches_commands_and_links(tmp_path, mon
     (tmp_path / "docs/site/keywords.yml").write_text("{}")
     for name in (*OUTSIDE_PAGES, "LICENSE"):
         (tmp_path / name).write_text("# Title\n")
-    (tmp_path / "README.md").write_text(
-        "You need Python 3.14 or later. In a clone:\n\n`pipx install .    # or: uv tool install .`"
-    )
+    (tmp_path / "README.md").write_text("\n\n".join(old for old, _ in REPLACEMENTS["README.md"]))
     links = "".join(f"[page](../{each})\n" for each in (*OUTSIDE_PAGES, "LICENSE"))
     (tmp_path / "docs/README.md").write_text(f"## Section\n\n{links}")
     built = build(tmp_path, tmp_path / "site")
