@@ -73,12 +73,15 @@ STORE_DAMAGE = {
 @pytest.mark.parametrize(
     ("damage", "policy"), [*((each, "delete") for each in STORE_DAMAGE), ("a bit of data", "compact")]
 )
-def test_damage_in_the_store_of_an_idle_cluster_is_reported_and_repaired(damage, policy):
+def test_damage_in_the_store_of_an_idle_cluster_is_reported_and_repaired(damage, policy, caplog):
     @run(**OFTEN)
     async def scenario(cluster):
         await fill(cluster, {"cleanup.policy": policy})
         STORE_DAMAGE[damage](cluster)
-        assert (await cluster.until_state("damaged")).proven_point == 0
+        if damage == "everything":  # An empty store can be filled again before the next status is made.
+            await cluster.until(lambda: "must be repaired" in caplog.text)
+        else:
+            assert (await cluster.until_state("damaged")).proven_point == 0
         await until_proven(cluster)
         assert cluster.values("orders") == VALUES
         restore_node(cluster.view, force=True)

@@ -127,4 +127,4 @@ async def test_random_commits(tmp_path, monkeypatch, codec):
     assert fast == await history(tmp_path / "general", codec, use_general_path=True)
     assert (max(offsets) > 0) == (codec == "0")
     codes = {each.error_code for response in fast[0] for topic in response.topics for each in topic.partitions}
-    assert {ErrorCode.NONE, ErrorCode.OFFSET_METADATA_TOO_LARGE, ErrorCode.UNKNOWN_SERVER_ERROR} <= codes
+    assert {ErrorCode.NONE, ErrorCode.OFFSET_METADATA_TOO_LARGE, ErrorCode.INVALID_COMMIT_OFFSET_SIZE} <= codes
