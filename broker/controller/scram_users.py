@@ -26,7 +26,7 @@ Result = AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult
 Upsertion = AlterUserScramCredentialsRequest.ScramCredentialUpsertion
 
 SALT_BYTES_MAX: Final = 1024
-"""The salt is sent to whoever begins a login with the user's name."""
+"""The salt is sent to any client that begins a login with the user's name."""
 
 
 def alter_user_scram_credentials(

@@ -273,7 +273,7 @@ class _OrderCheck:
             is_unclear = not readings
         text = _describe(sources, meaning, next(filter(None, mistakes), None))
         if any(mistakes):
-            # Whoever summarizes a topic, or orders by all columns, is hardly interested in the order of its keys.
+            # A query that summarizes a topic, or orders by all columns, is rarely about the order of its keys.
             is_intended = sorting.is_named or sources[0].name not in META
             can_fail = is_intended and all(mistakes) and not _may_list_pairs(sorting)
             is_unclear |= not is_intended and sorting.form is Form.SUMMARY
