@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from admin import stream_topics
 from client.groups import DerivedTopic, Topology
 
 RESET_ADVICE: Final = (
     "reset it with Apache Kafka's kafka-streams-application-reset, which deletes its internal topics and so its state"
 )
-_INTERNAL_SUFFIXES: Final = ("-changelog", "-repartition")
 
 
 class SizeLimit(NamedTuple):
@@ -36,14 +36,12 @@ def read_limits(topology: Topology, topic: str) -> Iterator[SizeLimit]:
 def guess_limits(group: str, groups: Collection[str], counts: Mapping[str, int], topic: str) -> Iterator[SizeLimit]:
     """Yields the possible limits for an input of a classic group, whose topology only its members know.
 
-    The names of internal topics begin with the group's id. `groups` has all ids, because `shop-eu-sums-changelog`
-    belongs to `shop-eu` rather than to `shop`. `counts` has the partition count of each topic.
+    `groups` has the ids of all groups, and `counts` the partition count of each topic.
     """
-    longer = tuple(f"{each}-" for each in groups if each.startswith(f"{group}-"))
-    for name, count in counts.items():
-        is_internal = name.startswith(f"{group}-") and name.endswith(_INTERNAL_SUFFIXES) and not name.startswith(longer)
+    for name, kind in stream_topics.find_for_group(counts, group, groups).items():
+        count = counts[name]
         # A smaller internal topic is not fed by this input, or the application would not have started.
-        if is_internal and name != topic and count >= counts.get(topic, 0):
+        if kind.library == stream_topics.KAFKA_STREAMS and name != topic and count >= counts.get(topic, 0):
             yield SizeLimit(name, count, is_certain=False)
 
 
