@@ -1,9 +1,15 @@
-"""Formats timestamps."""
+"""Reads the wall clock, and formats timestamps."""
 
 from __future__ import annotations
 
+import time
 from datetime import UTC, datetime
 from functools import lru_cache
+
+
+def now_ms() -> int:
+    """Returns the milliseconds since 1970. The node uses the clock of its environment instead, which tests replace."""
+    return time.time_ns() // 1_000_000
 
 
 @lru_cache(maxsize=1024)  # Many records share a timestamp.

@@ -190,9 +190,10 @@ class AccessChecker:
 
 def ask_access(client: Client, broker: Broker) -> ClientAccess:
     """Asks a broker how applications reach it. Raises ClientError."""
-    for access in ask_status(client, broker.id, CLIENT_ACCESS.key, CLIENT_ACCESS.type):
-        return access
-    raise ClientError(f"broker {broker.id} does not report its client listener")
+    statuses = ask_status(client, broker.id, CLIENT_ACCESS.key, CLIENT_ACCESS.type)
+    if not statuses:
+        raise ClientError(f"broker {broker.id} does not report its client listener")
+    return statuses[0]
 
 
 def _can_serve_schemas(snapshot: Snapshot) -> bool:

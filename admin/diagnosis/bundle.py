@@ -16,7 +16,7 @@ import tarfile
 import time
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from itertools import product
+from itertools import batched, product
 from pathlib import Path
 from textwrap import indent
 from typing import Any, BinaryIO, Final
@@ -228,8 +228,8 @@ def _settings(bundle: Bundle, client: Client, broker: int) -> dict[str, Any]:
 
 def _log_dirs(client: Client, broker: int) -> list[dict[str, Any]]:
     found, failures = describe_log_dirs(client, [broker])
-    for error in failures.values():
-        raise error
+    if failures:
+        raise next(iter(failures.values()))
     return [
         {
             "path": each.path,
@@ -245,8 +245,7 @@ def _log_dirs(client: Client, broker: int) -> list[dict[str, Any]]:
 def _topics(bundle: Bundle, client: Client, names: Sequence[str]) -> dict[str, Any]:
     """Returns the non-default settings of each topic."""
     found: dict[str, Any] = {}
-    for start in range(0, len(names), TOPICS_AT_ONCE):
-        portion = names[start : start + TOPICS_AT_ONCE]
+    for portion in batched(names, TOPICS_AT_ONCE, strict=False):
         for resource, entries in describe_configs(client, [Resource(TOPIC, name) for name in portion]).items():
             found[resource.name] = {
                 each.name: None if each.is_sensitive or each.value is None else bundle.redactor.text(each.value)

@@ -10,11 +10,11 @@ groups has a limit.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
+from itertools import batched
 from typing import Final
 
 import msgspec
@@ -68,6 +68,7 @@ from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
 from client.topics import ask_metadata, describe_topics
+from common.times import now_ms
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from config.single_node import CLUSTER_ID_KEY
 from protocol.constants import MAX_TIMESTAMP
@@ -303,8 +304,7 @@ class SnapshotCollector:
         topics = {each.name: each for each in self.snapshot.topics}
         if REMOTE_LOG_METADATA_TOPIC in topics and is_store_missing_everywhere(self.snapshot):
             resources = [Resource(TOPIC, name) for name in topics]
-            for start in range(0, len(resources), TOPICS_LOOKED_UP_MAX):
-                portion = resources[start : start + TOPICS_LOOKED_UP_MAX]
+            for portion in batched(resources, TOPICS_LOOKED_UP_MAX, strict=False):
                 for resource, entries in describe_configs(client, portion, keys=["remote.storage.enable"]).items():
                     topics[resource.name].is_tiered = any(each.value == "true" for each in entries)
 
@@ -470,10 +470,6 @@ class SnapshotCollector:
         for port, descriptors in descriptors_by_port(here).items():
             descriptors.of = f"broker {here[port].id}"
             self.snapshot.descriptors.append(descriptors)
-
-
-def now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 def _voters(replicas: Iterable[DescribeQuorumResponse.ReplicaState]) -> list[Voter]:

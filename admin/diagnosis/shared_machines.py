@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from itertools import batched
 
 from admin.diagnosis.findings.machines import find_topics_sharing_machines
 from admin.diagnosis.snapshot import Snapshot
@@ -21,8 +22,8 @@ from protocol.ids import TopicPartition
 
 def collect_shared_machines(client: Client, snapshot: Snapshot) -> None:
     topics = find_topics_sharing_machines(snapshot)
-    for start in range(0, len(topics), TOPICS_PER_REQUEST):
-        portion = {Resource(TOPIC, each.name): each for each in topics[start : start + TOPICS_PER_REQUEST]}
+    for batch in batched(topics, TOPICS_PER_REQUEST, strict=False):
+        portion = {Resource(TOPIC, each.name): each for each in batch}
         for resource, entries in describe_configs(client, list(portion), keys=[MIN_ISR], skips_deleted=True).items():
             portion[resource].min_isr = next((int(each.value) for each in entries if each.value), None)
     targets = _ask_targets(client) if topics and not snapshot.no_quorum else {}

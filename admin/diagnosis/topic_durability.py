@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import batched
 from typing import Final
 
 from admin.diagnosis.findings.weak_topics import DURABILITY_KEYS
@@ -21,8 +22,8 @@ def collect_topic_durability(client: Client, snapshot: Snapshot) -> None:
     """Does nothing unless `barnabas init` set up the cluster."""
     if not is_generated(snapshot):
         return
-    for start in range(0, len(snapshot.topics), TOPICS_PER_REQUEST):
-        topics = {Resource(TOPIC, each.name): each for each in snapshot.topics[start : start + TOPICS_PER_REQUEST]}
+    for batch in batched(snapshot.topics, TOPICS_PER_REQUEST, strict=False):
+        topics = {Resource(TOPIC, each.name): each for each in batch}
         found = describe_configs(client, list(topics), keys=DURABILITY_KEYS, skips_deleted=True)
         for resource, entries in found.items():
             topics[resource].durability = {

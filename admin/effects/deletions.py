@@ -47,7 +47,7 @@ class Rule(NamedTuple):
         return _CONDITIONS.get(self.cause, "").format(age=age, size=size_text(self.limit))
 
 
-class Loss(NamedTuple):
+class DeletedRange(NamedTuple):
     partition: TopicPartition
     rule: Rule
     start: int
@@ -81,7 +81,7 @@ class Unread(NamedTuple):
 
 class TopicDeletion(NamedTuple):
     topic: str
-    losses: Sequence[Loss]
+    losses: Sequence[DeletedRange]
     unknown: Mapping[TopicPartition, str]
     """The partitions in which the effect cannot be determined, each with the reason."""
     unread: Sequence[Unread]
@@ -174,10 +174,13 @@ def _summarize(topics: Sequence[TopicDeletion]) -> Iterator[str]:
 
 
 def count_deletions(
-    losses: Collection[Loss], unknown: Mapping[TopicPartition, str], readers: Readers, compacted: Collection[str] = ()
+    losses: Collection[DeletedRange],
+    unknown: Mapping[TopicPartition, str],
+    readers: Readers,
+    compacted: Collection[str] = (),
 ) -> Deletions:
     """Adds the losses up by topic and by reader. A partition may have several losses, for different rules."""
-    losses_of: dict[str, list[Loss]] = {}
+    losses_of: dict[str, list[DeletedRange]] = {}
     for loss in losses:
         losses_of.setdefault(loss.partition.topic, []).append(loss)
     unknown_of: dict[str, dict[TopicPartition, str]] = {}
@@ -200,7 +203,7 @@ def count_deletions(
     return Deletions(sorted(topics, key=lambda each: -each.records), readers)
 
 
-def _count(losses: Sequence[Loss], read: Mapping[TopicPartition, int | None]) -> Count:
+def _count(losses: Sequence[DeletedRange], read: Mapping[TopicPartition, int | None]) -> Count:
     """Counts the lost records from the offsets `read` on. A partition without such an offset counts in full."""
     expected: dict[TopicPartition, int] = {}
     most: dict[TopicPartition, int] = {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import batched
 from typing import Final, NamedTuple
 
 from client.client import Client
@@ -111,8 +112,8 @@ def _read_offsets(
     queues = [group for group in types if types[group] == SHARE]
     others = [group for group in types if types[group] != SHARE]
     for groups, read in ((queues, _read_queues), (others, _read_groups)):
-        for start in range(0, len(groups), GROUPS_PER_REQUEST):
-            yield from read(client, broker, groups[start : start + GROUPS_PER_REQUEST], topics).items()
+        for batch in batched(groups, GROUPS_PER_REQUEST, strict=False):
+            yield from read(client, broker, batch, topics).items()
 
 
 def _read_queues(client: Client, broker: int, groups: Sequence[str], topics: Collection[str]) -> _Outcomes:

@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final
 
-from admin.effects.deletions import Cause, Loss, Rule
+from admin.effects.deletions import Cause, DeletedRange, Rule
 from client.offsets import UNKNOWN
 from config.retention import (
     COMPACT,
@@ -71,7 +71,7 @@ def estimate_losses(
     sizes: Mapping[TopicPartition, int],
     look_up: LookUp,
     now_ms: int,
-) -> list[Loss]:
+) -> list[DeletedRange]:
     """Applies each partition's rules to the offsets in `logs`. A partition without a size loses nothing by size."""
     losses = []
     for cause in Cause:
@@ -92,7 +92,7 @@ def estimate_losses(
             log = logs[key]
             if (end := log.stop if found_end == UNKNOWN else min(found_end, log.stop)) > log.start:
                 end_max = max(end, log.stop - chosen[key].kept_min) if cause is Cause.SIZE else end
-                losses.append(Loss(key, chosen[key], log.start, end, end_max))
+                losses.append(DeletedRange(key, chosen[key], log.start, end, end_max))
     return losses
 
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from admin.effects.deletions import Cause, Deletions, Loss, Rule, count_deletions
+from admin.effects.deletions import Cause, DeletedRange, Deletions, Rule, count_deletions
 from admin.effects.logs import LogReader
 from admin.effects.readers import TIMEOUT_S, Readers, find_readers
 from admin.protection import check_segment_list, describe_protection, list_protected
@@ -37,7 +37,7 @@ def predict_topic_deletion(client: Client, topics: Collection[str]) -> Deletions
     """Returns what deleting the topics loses. That needs a confirmation even if they are empty."""
     reader = LogReader(client)
     logs = reader.read_offsets(leaders(client, topics))
-    losses = [Loss(key, Rule(Cause.TOPIC), log.start, log.stop, log.stop) for key, log in logs.items()]
+    losses = [DeletedRange(key, Rule(Cause.TOPIC), log.start, log.stop, log.stop) for key, log in logs.items()]
     compacted = _select_compacted(_read_settings(client, topics))
     deletions = count_deletions(losses, reader.unknown, find_readers(client, topics), compacted)
     if not _creates_topics(client):
@@ -114,7 +114,8 @@ def predict_trim(
 
     The `readers` are looked up unless the caller has them.
     """
-    losses = [Loss(key, Rule(Cause.TRIM), trim.starts[key], end, end) for key, end in trim.select(before).items()]
+    ends = trim.select(before)
+    losses = [DeletedRange(key, Rule(Cause.TRIM), trim.starts[key], end, end) for key, end in ends.items()]
     if not losses:
         return Deletions()
     readers = readers or find_readers(client, {each.partition.topic for each in losses})

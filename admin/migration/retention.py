@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from admin.effects.deletions import Loss, TopicDeletion, count_deletions
+from admin.effects.deletions import DeletedRange, TopicDeletion, count_deletions
 from admin.effects.readers import Reader, Readers
 from admin.effects.retention import estimate_losses, list_retention_rules
 from admin.migration.activity import GroupState
@@ -63,7 +63,7 @@ def warn_of_retention(
 
 
 def _select_losing(
-    losses: Collection[Loss], logs: Mapping[TopicPartition, range], groups: Mapping[str, GroupState]
+    losses: Collection[DeletedRange], logs: Mapping[TopicPartition, range], groups: Mapping[str, GroupState]
 ) -> list[TopicDeletion]:
     """Returns the topics that lose unread records. Without a group, a partition counts only if it loses everything.
 

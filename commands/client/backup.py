@@ -6,7 +6,6 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
@@ -22,7 +21,7 @@ from commands.terminal.time_zone import say_time_zone
 from common.escaping import escape_lines
 from common.exits import FAILED, OK, unusable
 from common.quantities import count_text, duration_text, size_text
-from common.times import time_text
+from common.times import now_ms, time_text
 
 if TYPE_CHECKING:
     from config.node_config import NodeConfig
@@ -134,10 +133,6 @@ def _opened(
         raise ClientError(f"{location}: {error}") from None
 
 
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
-
-
 def _status(options: argparse.Namespace) -> int:
     if options.url is None:
         return _status_of_cluster(options)
@@ -158,7 +153,7 @@ def _status(options: argparse.Namespace) -> int:
     row = {
         **_row_of(latest),
         "cluster_id": latest.cluster_id,
-        "age_s": max(_now_ms() - latest.time_ms, 0) / 1000,
+        "age_s": max(now_ms() - latest.time_ms, 0) / 1000,
         "encrypted": not isinstance(store, PlainStore),
         "oldest_point": latest.oldest,
         "oldest_time": oldest_time,

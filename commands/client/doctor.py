@@ -125,8 +125,9 @@ def _check_once(options: argparse.Namespace) -> int:
         if not is_wrong:
             partitions = sum(len(topic.partitions) for topic in collector.snapshot.topics)
             there = f"{pluralize(len(collector.snapshot.brokers), 'broker')}, {pluralize(partitions, 'partition')}"
-            has_urgent_note = any(map(is_urgent, found))
-            print(f"Nothing {'else ' * has_urgent_note}is wrong{' in what was checked' * bool(unchecked)}: {there}.")
+            nothing = "Nothing else" if any(map(is_urgent, found)) else "Nothing"
+            scope = " in what was checked" if unchecked else ""
+            print(f"{nothing} is wrong{scope}: {there}.")
         if unchecked:
             print(f"Broker {some(unchecked)} could not be checked completely: see above.")
         if (age_s := last_pass_age_s(collector.snapshot)) is not None:

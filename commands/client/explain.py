@@ -12,6 +12,7 @@ from commands.client.doctor import add_nodes
 from commands.terminal.rows import OutputMode
 from common.escaping import escape
 from common.exits import OK
+from common.times import now_ms
 
 if TYPE_CHECKING:
     import msgspec
@@ -50,7 +51,7 @@ def group(options: argparse.Namespace) -> int:
     from admin.diagnosis.explain.group_sentences import sentences
 
     with client_of(options) as client:
-        facts = explaining.collect_facts(client, options.name, _now_ms(), _pages(options, client))
+        facts = explaining.collect_facts(client, options.name, now_ms(), _pages(options, client))
     return _print_explanation(options, facts, sentences(facts))
 
 
@@ -59,7 +60,7 @@ def partition(options: argparse.Namespace) -> int:
 
     wanted = partition_of(options)
     with client_of(options) as client:
-        facts = explaining.collect_facts(client, wanted, _now_ms(), _pages(options, client))
+        facts = explaining.collect_facts(client, wanted, now_ms(), _pages(options, client))
     return _print_explanation(options, facts, explaining.sentences(facts))
 
 
@@ -67,7 +68,7 @@ def transaction(options: argparse.Namespace) -> int:
     from admin.diagnosis.explain import transaction as explaining
 
     with client_of(options) as client:
-        facts = explaining.collect_facts(client, options.name, _now_ms())
+        facts = explaining.collect_facts(client, options.name, now_ms())
     return _print_explanation(options, facts, explaining.sentences(facts))
 
 
@@ -101,9 +102,3 @@ def _print_explanation(options: argparse.Namespace, facts: msgspec.Struct, sente
         for sentence in sentences:
             print(escape(sentence))
     return OK
-
-
-def _now_ms() -> int:
-    import time
-
-    return time.time_ns() // 1_000_000

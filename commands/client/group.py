@@ -135,7 +135,9 @@ def _add_change_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _format_listed_lag(row: Row) -> str:
-    return NOTHING if row["lag"] is None else f"{'at least ' * (not row['lag_is_whole'])}{row['lag']}"
+    if row["lag"] is None:
+        return NOTHING
+    return str(row["lag"]) if row["lag_is_whole"] else f"at least {row['lag']}"
 
 
 _LIST_COLUMNS = (

@@ -48,8 +48,10 @@ def run(options: argparse.Namespace) -> int:
 
     def rows(replay: Replay) -> Iterator[Row]:
         for result in replay.run():
-            counts["failed"] += result.error is not None
-            counts["without headers"] += _lacks_headers(result)
+            if result.error is not None:
+                counts["failed"] += 1
+            if _lacks_headers(result):
+                counts["without headers"] += 1
             yield _row(result, options.dry_run)
 
     with client_of(options) as client:

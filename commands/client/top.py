@@ -18,6 +18,7 @@ from commands.terminal.rows import Column, OutputMode
 from common.escaping import escape
 from common.exits import OK
 from common.interrupts import cleanup_on_interrupt
+from common.times import now_ms
 
 if TYPE_CHECKING:
     from rich.console import Group as Lines
@@ -115,7 +116,7 @@ def _sample_views(options: argparse.Namespace, key: Callable[[float], str]) -> I
 
 def _print(views: Iterator[TopView]) -> None:
     for view in views:
-        print(json.dumps(as_json(view, time.time_ns() // 1_000_000)), flush=True)
+        print(json.dumps(as_json(view, now_ms())), flush=True)
 
 
 def as_json(view: TopView, now_ms: int) -> dict[str, Any]:

@@ -30,7 +30,7 @@ from commands.terminal.rows import Column, Row, show, show_details
 from common.exits import FAILED, OK
 from common.listing import some_of
 from common.quantities import duration_text, parse_duration
-from common.times import time_text
+from common.times import now_ms, time_text
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 
 IDLE: Final = "20m"
@@ -176,8 +176,8 @@ def _run_abort(options: argparse.Namespace) -> int:
 
 def _abort_hanging(client: Client, options: argparse.Namespace) -> int:
     partitions = partitions_in(client, [options.hanging])
-    now_ms = round(time.time() * 1000)
-    found = [each for each in find_hanging(client, {partitions[0].topic}, now_ms) if each.partition in partitions]
+    hanging = find_hanging(client, {partitions[0].topic}, now_ms())
+    found = [each for each in hanging if each.partition in partitions]
     if not found:
         raise ClientError(f"There is no hanging transaction in {options.hanging}")
     show(map(_hanging_row, found), _HANGING_COLUMNS, output_format(options))

@@ -310,7 +310,11 @@ def _clock(text: str) -> tuple[time, str]:
     try:
         if found is None or (found[5] and not 1 <= int(found[1]) <= 12):
             raise ValueError
-        hour = int(found[1]) % 12 + 12 * (found[5].upper() == "PM") if found[5] else int(found[1])
+        hour = int(found[1])
+        if half_of_day := found[5]:
+            hour %= 12
+            if half_of_day.upper() == "PM":
+                hour += 12
         zone = (found[6] or "").upper().replace("UTC", "Z")
         return time.fromisoformat(f"{hour:02}:{found[2]}:{found[3] or '00'}{zone}"), found[4] or ""
     except ValueError:

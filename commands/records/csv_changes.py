@@ -228,4 +228,5 @@ def _show(found: Any) -> str:
 
 
 def _cut(raw: bytes) -> str:
-    return raw[:40].decode(errors="ignore") + "..." * (len(raw) > 40)
+    start = raw[:40].decode(errors="ignore")
+    return f"{start}..." if len(raw) > 40 else start

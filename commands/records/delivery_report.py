@@ -58,7 +58,8 @@ class DeliveryReport:
         """Counts one written or failed record. This is librdkafka's delivery callback."""
         if error is not None:
             self.failed += 1
-            self._unknown += not _is_rejection(error)
+            if not _is_rejection(error):
+                self._unknown += 1
             self.cause = self.cause or _cause(error, message)
             return
         where, offset = (message.topic(), message.partition()), message.offset()

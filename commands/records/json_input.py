@@ -70,7 +70,10 @@ def _split(lines: Iterable[tuple[int, bytes]], *, is_array: bool) -> Iterator[tu
                     shown = token[:40].decode(errors="replace")
                     raise ClientError(f"Line {number}: it is not JSON: expected {expected}, but found {shown!r}")
                 first, start = number, found.start()
-            depth += (token in (b"{", b"[")) - (token in (b"}", b"]"))
+            if token in (b"{", b"["):
+                depth += 1
+            elif token in (b"}", b"]"):
+                depth -= 1
             if not depth:
                 yield first, bytes(held) + line[start : found.end()]
                 held.clear()

@@ -43,7 +43,9 @@ def explain_error(
     elif isinstance(error, duckdb.BinderException) and (found := _NO_COLUMN.search(message)):
         name = found[1]
         if columns and name.lower() not in map(str.lower, columns):
-            listed = ", ".join(list(columns)[:30]) + ", ..." * (len(columns) > 30)
+            listed = ", ".join(list(columns)[:30])
+            if len(columns) > 30:
+                listed += ", ..."
             cause = "".join(f". Topic {each} has no records, so its fields are unknown" for each in empty)
             message = f"There is no column {name}{_suggest(name, columns) or cause or f'. The names are {listed}'}"
     return ClientError(message + excerpt)

@@ -195,7 +195,10 @@ def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT
     if node.get("syntax_type") == "SINGLE_ARROW" or calls(node, _READING_JSON):
-        steps = map("".join, _JSON_STEP.findall(step)) if step.startswith(("$", "/")) else [step] * bool(others)
+        if step.startswith(("$", "/")):
+            steps = ["".join(groups) for groups in _JSON_STEP.findall(step)]
+        else:
+            steps = [step] if others else []
         return _extend(first, *steps, is_json=True)
     if node["type"] in ("STRUCT_EXTRACT", "ARRAY_EXTRACT") or calls(node, _EXTRACTING):
         return _extend(first, SUBSCRIPT if (node["type"], step) == ("ARRAY_EXTRACT", ELEMENT) else step)

@@ -167,7 +167,8 @@ class _Loader:
         except duckdb.BinderException, duckdb.CatalogException:
             self._db.execute(query.text)  # It fails too, and also quotes the place in the query.
             raise
-        for path in context.types.types.keys() - context.types.used:
+        if unused := context.types.types.keys() - context.types.used:
+            path = unused.pop()
             raise ClientError(f"--type {path}: there is no such field{did_you_mean(path, self.list_names())}")
         self._warn(None, describe_guesses(query, files | set(self.topics)))
 

@@ -300,11 +300,15 @@ def _struct_type(fields: dict[str, Shape]) -> Any:
 def _python_type(shape: Shape) -> Any:
     if shape.is_opaque:
         return msgspec.Raw
-    types: list[Any] = [bool] * shape.has_booleans + [str] * shape.has_strings
+    types: list[Any] = []
+    if shape.has_booleans:
+        types.append(bool)
+    if shape.has_strings:
+        types.append(str)
     if shape.number_types:
-        types += [_INTEGERS[BIGINT if BIGINT in shape.number_types else SMALL]] + [float] * (
-            DOUBLE in shape.number_types
-        )
+        types.append(_INTEGERS[BIGINT if BIGINT in shape.number_types else SMALL])
+    if DOUBLE in shape.number_types:
+        types.append(float)
     if shape.element:
         types.append(list[_python_type(shape.element)])  # type: ignore[misc]
     if shape.entry:

@@ -112,7 +112,8 @@ class Table:
                 text = "with invalid JSON: NULL in all fields"
                 broken = Loss(names, text, lambda rows: rows.count_rows(_IS_BROKEN_OBJECT))
                 self.losses += [broken] if broken.count(counter) else []
-        self._columns = ", ".join([f"unnest({fields})"] * bool(fields) + self._meta) or "null as _value"
+        field_columns = [f"unnest({fields})"] if fields else []
+        self._columns = ", ".join(field_columns + self._meta) or "null as _value"
         for schema in self._schemas:
             db.execute(f"create or replace view {schema}.{quote(self.name)} as {self._select(schema, self._columns)}")
 

@@ -48,8 +48,8 @@ def _start_download(request: Request, filled: Mapping[str, str]) -> Response:
     def pieces() -> Generator[bytes]:
         with RequestContext(request, filled) as context:
             topic, search = topic_in(context), search_in(context, formats_in(context, has_defaults=False))
-            for note in leaderless_notes(topic.leaderless):
-                raise ClientError(f"{note} The file would be incomplete: choose a partition, or try again later")
+            if notes := leaderless_notes(topic.leaderless):
+                raise ClientError(f"{notes[0]} The file would be incomplete: choose a partition, or try again later")
             first, is_committed = context.fields["first"], bool(context.fields["committed"])
             cursor = parse_cursor(first) if first else start_cursor(context.client, topic, context.fields)
             check_not_recreated(topic, cursor)

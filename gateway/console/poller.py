@@ -27,6 +27,7 @@ from client.offsets import offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
 from client.tiered_storage import tiered_partitions
 from client.time_lag import ask_time_lags
+from common.times import now_ms
 from gateway.console.charts.live_history import Point, append_sample
 from gateway.console.cluster_view import ClusterView, sum_sizes
 from protocol.acls import Operation
@@ -175,7 +176,7 @@ class _Sampler:
         self._before = sample
         # A copy, because the sampler keeps changing its snapshot.
         kept = Snapshot(
-            taken_ms=time.time_ns() // 1_000_000,
+            taken_ms=now_ms(),
             cluster_id=snapshot.cluster_id,
             brokers=snapshot.brokers,
             topics=snapshot.topics,

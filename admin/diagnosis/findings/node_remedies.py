@@ -64,7 +64,8 @@ def advise_replacement(snapshot: Snapshot, node: int) -> Advice:
     if setup is Setup.COMPOSE:
         return f"Only if the volume of node {node} is lost or damaged, follow {_LOST_VOLUME}"
     # `join` cannot rebuild the further nodes of `--processes`.
-    is_derived = any(each.id == node % NODE_IDS_APART != node for each in snapshot.brokers)
+    first_node = node % NODE_IDS_APART
+    is_derived = node != first_node and any(each.id == first_node for each in snapshot.brokers)
     host = find_voter_host(snapshot, node) or find_host(snapshot, node)
     if setup is not Setup.UNKNOWN and not is_derived and host:
         return join_steps(

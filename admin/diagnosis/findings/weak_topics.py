@@ -20,7 +20,7 @@ from admin.diagnosis.findings.addresses import suggest_change, suggest_command
 from admin.diagnosis.remedy import Command, advise, join_steps
 from admin.diagnosis.setups import is_generated
 from admin.diagnosis.snapshot import Snapshot, Topic
-from common.quantities import pluralize
+from common.quantities import LONG_MAX, pluralize
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from protocol.internal_topics import INTERNAL_TOPICS
 
@@ -28,7 +28,6 @@ _MIN_ISR: Final = "min.insync.replicas"
 _FLUSH: Final = "flush.messages"
 _UNCLEAN: Final = "unclean.leader.election.enable"
 DURABILITY_KEYS: Final = (_MIN_ISR, _FLUSH, _UNCLEAN)
-_NEVER: Final = (1 << 63) - 1
 _GROWN_REPLICAS: Final = 3
 
 
@@ -45,7 +44,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     defaults = _Defaults(
         count_promised_replicas(snapshot),
         min(_read_numbers(snapshot, _MIN_ISR), default=1),
-        max(_read_numbers(snapshot, "log.flush.interval.messages"), default=_NEVER),
+        max(_read_numbers(snapshot, "log.flush.interval.messages"), default=LONG_MAX),
         any(each.configs.get(_UNCLEAN) == "true" for each in snapshot.brokers),
     )
     yield from _find_missing_minimum(snapshot, defaults)

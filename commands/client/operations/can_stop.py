@@ -73,8 +73,8 @@ def _check(client: Client, options: argparse.Namespace) -> _Verdict:
     except QuorumUnreachableError as error:
         return _Verdict(nodes, [Obstacle(QUORUM, f"the quorum has no leader, or it cannot be reached ({error})")])
     known = state.known_nodes()
-    for node in sorted(state.stopping - known):
-        raise unknown_name_error(str(node), map(str, sorted(known)), "node")
+    if unknown := state.stopping - known:
+        raise unknown_name_error(str(min(unknown)), map(str, sorted(known)), "node")
     allowances = Allowances(options.allow_single_replica, options.allow_min_isr_equals_replicas)
     return _Verdict(state.stopping, state.obstacles(allowances))
 

@@ -75,8 +75,13 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _list_hints(patterns: Sequence[str], names: Collection[str]) -> list[str]:
-    unmatched = [each for each in patterns if not any(_matches(name, [each]) for name in names)]
-    return list(filter(None, map(describe_misreading, unmatched)))
+    hints = []
+    for pattern in patterns:
+        if any(_matches(name, [pattern]) for name in names):
+            continue
+        if hint := describe_misreading(pattern):
+            hints.append(hint)
+    return hints
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:

@@ -39,8 +39,8 @@ def run(options: argparse.Namespace) -> int:
         if not options.dry_run:
             executor.remove_throttles()
         found = executor.observe()
-        for broker in sorted(set(options.exclude) - found.layout.brokers.keys()):
-            raise unknown_name_error(str(broker), map(str, found.layout.brokers), "broker")
+        if unknown := set(options.exclude) - found.layout.brokers.keys():
+            raise unknown_name_error(str(min(unknown)), map(str, found.layout.brokers), "broker")
         if options.watch:
             _watch(client, executor, options)
         moves = _plan(client, found, options)

@@ -179,8 +179,8 @@ def _wait_for(client: Client, is_done: Callable[[], bool], problem: str) -> None
 
 
 def _assign(client: Client, name: TopicPartition, replicas: Sequence[int]) -> None:
-    for error in reassign(client, {name: replicas}).values():
-        raise error
+    if refused := reassign(client, {name: replicas}):
+        raise next(iter(refused.values()))
 
 
 def _check_not_reassigned(client: Client, name: TopicPartition, order: Sequence[int]) -> None:
@@ -190,8 +190,8 @@ def _check_not_reassigned(client: Client, name: TopicPartition, order: Sequence[
 
 def _reorder(client: Client, name: TopicPartition, order: Sequence[int]) -> None:
     _check_not_reassigned(client, name, order)
-    for error in reassign(client, {name: order}, keeps_replication_factor=True).values():
-        raise error
+    if refused := reassign(client, {name: order}, keeps_replication_factor=True):
+        raise next(iter(refused.values()))
 
 
 def _elect_source(client: Client, work: PartitionWork) -> Partition:
@@ -200,7 +200,8 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
         if partition.leader == work.plan.source:
             return partition
         _, refused = elect_leaders(client, [work.name])
-        for error in refused.values():
+        if refused:
+            error = next(iter(refused.values()))
             raise CannotKeepError(f"broker {work.plan.source} cannot lead: {error}")
         time.sleep(POLL_S)
         _, partition = describe_partition(client, work.name)

@@ -83,8 +83,8 @@ def run(options: argparse.Namespace) -> int:
         usage_error(options, f"--throttle must be at least {RATE_MIN} bytes per second")
     with client_of(options) as client:
         is_fenced = {each.broker_id: each.is_fenced for each in brokers(client)}
-        for unknown in sorted(set(options.brokers) - is_fenced.keys()):
-            raise unknown_name_error(str(unknown), map(str, sorted(is_fenced)), "broker")
+        if unknown := set(options.brokers) - is_fenced.keys():
+            raise unknown_name_error(str(min(unknown)), map(str, sorted(is_fenced)), "broker")
         passes = {each: _Pass(client, each) for each in sorted(options.brokers or is_fenced)}
         for broker, each in passes.items():
             if is_fenced[broker]:

@@ -157,7 +157,10 @@ class _Parser:
     def _container(self) -> str:
         depth, end = 0, len(self._rest)
         for token in _JSON_TOKEN.finditer(self._rest):
-            depth += (token[0] in "[{") - (token[0] in "]}")
+            if token[0] in "[{":
+                depth += 1
+            elif token[0] in "]}":
+                depth -= 1
             if not depth:
                 end = token.end()
                 break

@@ -88,8 +88,9 @@ class _Scan:
     def result(self) -> ScanResult:
         rows = list(reversed(self._rows) if self._is_backwards else self._rows)
         if len(rows) == self._count:
-            reached, timestamp = rows[-1].offset + (not self._is_backwards), rows[-1].timestamp
-            return ScanResult(rows, reached, timestamp, self._log_start, self._truncated)
+            last = rows[-1]
+            reached = last.offset if self._is_backwards else last.offset + 1
+            return ScanResult(rows, reached, last.timestamp, self._log_start, self._truncated)
         reached = self._part.start if self._is_backwards else self._part.end
         return ScanResult(rows, reached, self._timestamp, self._log_start, self._truncated)
 
