@@ -1,4 +1,6 @@
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -9,6 +11,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
 import java.util.stream.LongStream;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -40,6 +43,9 @@ final class SustainedLoad {
         var load = new SustainedLoad(bootstrap, words[1], Double.parseDouble(words[2]));
         String figures = switch (words[0]) {
             case "steady" -> load.sendSteadily(Integer.parseInt(words[3]), Double.parseDouble(words[4]));
+            case "steady until" ->
+                load.sendSteadily(Integer.parseInt(words[3]), 0, () -> Files.exists(Path.of(words[4])));
+            case "commits beside" -> load.commitBesideLoad(Integer.parseInt(words[3]), words[4]);
             case "bulk" -> load.sendInBulk(Long.parseLong(words[3]));
             case "beside bulk" -> load.sendBesideBulk(Integer.parseInt(words[3]), words[4]);
             case "single" -> load.sendOneByOne();
@@ -69,17 +75,22 @@ final class SustainedLoad {
             failure.compareAndSet(null, error);
     }
 
+    private String sendSteadily(int rate, double leadSeconds) throws Exception {
+        return sendSteadily(rate, leadSeconds, () -> false);
+    }
+
     /**
      * A record's latency counts from when it was due, so that a producer that blocks hides nothing. The records of
-     * the first `leadSeconds` come in addition, and are not measured.
+     * the first `leadSeconds` come in addition, and are not measured. `isOver` can end the load early.
      */
-    private String sendSteadily(int rate, double leadSeconds) throws Exception {
+    private String sendSteadily(int rate, double leadSeconds, BooleanSupplier isOver) throws Exception {
         int skipped = (int) (rate * leadSeconds);
         long[] latenciesNs = new long[skipped + (int) Math.ceil(rate * seconds)];
         try (var producer = connect(Map.of())) {
             long beganNs = System.nanoTime();
-            for (int each = 0; each < latenciesNs.length; each++) {
-                int number = each;
+            int count = 0;
+            while (count < latenciesNs.length) {
+                int number = count++;
                 // Waking up for each record would take CPU time from the server.
                 long dueMs = number * 1000L / rate;
                 long dueNs = beganNs + dueMs * 1_000_000;
@@ -89,9 +100,11 @@ final class SustainedLoad {
                     latenciesNs[number] = System.nanoTime() - dueNs;
                     noteFailure(error);
                 });
+                if (count % 100 == 0 && isOver.getAsBoolean())
+                    break;
             }
             producer.flush();
-            long[] measured = Arrays.copyOfRange(latenciesNs, skipped, latenciesNs.length);
+            long[] measured = Arrays.copyOfRange(latenciesNs, skipped, count);
             return describe(measured, BenchClient.secondsSince(beganNs) - leadSeconds);
         }
     }
@@ -116,6 +129,15 @@ final class SustainedLoad {
             String figures = sendSteadily(rate, 0) + inBulk.get();
             noteFailure(bulk.failure.get());
             return figures;
+        }
+    }
+
+    private String commitBesideLoad(int rate, String committedTopic) throws Exception {
+        var commits = new SustainedLoad(bootstrap, committedTopic, seconds);
+        try (var thread = Executors.newSingleThreadExecutor()) {
+            Future<long[]> latenciesNs = thread.submit(() -> commits.commit(0));
+            sendSteadily(rate, 0);
+            return describe(latenciesNs.get(), seconds);
         }
     }
 

@@ -36,7 +36,7 @@ type Load = Callable[[Deployment, int, float], Outcome]
 """The arguments are the nodes, the topic's partitions, and the seconds."""
 
 
-def _select_latencies(found: Mapping[str, float]) -> dict[str, float]:
+def select_latencies(found: Mapping[str, float]) -> dict[str, float]:
     return {MEDIAN: found["p50_ms"], P99: found["p99_ms"], LONGEST: found["max_ms"]}
 
 
@@ -46,12 +46,12 @@ def _compute_bulk_rate(found: Mapping[str, float]) -> dict[str, float]:
 
 def send_steadily(nodes: Deployment, partitions: int, seconds: float, rate: int = 5000) -> Outcome:
     found = nodes.run_java("steady", partitions, seconds, rate, 0)
-    return Outcome(_select_latencies(found), found["count"])
+    return Outcome(select_latencies(found), found["count"])
 
 
 def send_one_by_one(nodes: Deployment, partitions: int, seconds: float) -> Outcome:
     found = nodes.run_java("single", partitions, seconds)
-    return Outcome(_select_latencies(found), found["count"])
+    return Outcome(select_latencies(found), found["count"])
 
 
 def send_in_bulk(nodes: Deployment, partitions: int, seconds: float) -> Outcome:
@@ -61,14 +61,20 @@ def send_in_bulk(nodes: Deployment, partitions: int, seconds: float) -> Outcome:
 
 def send_beside_bulk(nodes: Deployment, partitions: int, seconds: float) -> Outcome:
     found = nodes.run_java("beside bulk", partitions, seconds, 5000, nodes.ensure_topic(1))
-    return Outcome(_select_latencies(found) | _compute_bulk_rate(found))
+    return Outcome(select_latencies(found) | _compute_bulk_rate(found))
 
 
 def repeat(job: str, clients: int, nodes: Deployment, partitions: int, seconds: float) -> Outcome:
     """Each client begins its next commit or transaction when the last one has ended."""
     found = nodes.run_java(job, partitions, seconds, clients)
     rate = {f"{job}/s": found["count"] / found["seconds"]}
-    return Outcome(_select_latencies(found) | rate, found["count"])
+    return Outcome(select_latencies(found) | rate, found["count"])
+
+
+def commit_beside_load(nodes: Deployment, partitions: int, seconds: float) -> Outcome:
+    """The figures are those of a group that commits, while a producer writes steadily to another topic."""
+    found = nodes.run_java("commits beside", partitions, seconds, 1000, nodes.ensure_topic(12))
+    return Outcome(select_latencies(found))
 
 
 def send_after_stalls(nodes: Deployment, partitions: int, seconds: float) -> Outcome:
@@ -81,7 +87,7 @@ def send_after_stalls(nodes: Deployment, partitions: int, seconds: float) -> Out
         for stall_s in STALLS_BEGIN_S:
             time.sleep(max(began_s + stall_s - time.monotonic(), 0))
             volume.stall(STALL_S)
-        return Outcome(_select_latencies(sending.result()))
+        return Outcome(select_latencies(sending.result()))
 
 
 def send_with_librdkafka(nodes: Deployment, partitions: int, seconds: float, rate: int = 5000) -> Outcome:

@@ -43,8 +43,9 @@ def measure_rows(
 
 
 def _measure_row(row: Row, servers: Mapping[str, Deployment], rounds: int, scale: float) -> Mapping[str, Rounds]:
+    warm_up = row.warm_up or row.load
     for nodes in servers.values():
-        row.load(nodes, row.partitions, WARM_UP_S * scale)
+        warm_up(nodes, row.partitions, WARM_UP_S * scale)
         nodes.count_writes()  # Writing back must not disturb the round of another server.
     measured: dict[str, dict[str, list[float]]] = {name: {} for name in servers}
     for _ in range(rounds):

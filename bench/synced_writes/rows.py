@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 from functools import partial
 from typing import Final, NamedTuple
 
-from bench.synced_writes import loads
+from bench.synced_writes import events, loads
 from bench.synced_writes.disks import NARROW, PLAIN
 from bench.synced_writes.setups import Setup
 
@@ -19,6 +19,8 @@ class Row(NamedTuple):
     partitions: int
     seconds: float = 10
     setup: Setup = Setup()
+    warm_up: loads.Load | None = None
+    """By default, the load itself."""
 
     @property
     def title(self) -> str:
@@ -47,12 +49,18 @@ ROWS: Final = (
     Row("small-1000", _STEADY, loads.send_steadily, 1000, 45),
     Row("beside-bulk", f"{_STEADY}, beside a bulk producer", loads.send_beside_bulk, 1000, 5),
     Row("after-stall", f"{_STEADY}, after a disk stall", loads.send_after_stalls, 100, 5),
+    Row("re-creation", "a topic's re-creation under load", events.recreate_topic, 1000, 8, warm_up=events.warm_up),
+    Row("crash", "a start after a crash under load", events.start_after_crash, 1000, warm_up=events.warm_up),
     Row("narrow-bulk-12", _BULK, loads.send_in_bulk, 12, setup=Setup(NARROW)),
     Row("narrow-bulk-100", _BULK, loads.send_in_bulk, 100, setup=Setup(NARROW)),
     Row("plain-bulk-1", _BULK, loads.send_in_bulk, 1, setup=Setup(PLAIN)),
+    Row("first-write", "a producer beside the first write", events.write_to_new_partitions, 10_000, 2, Setup(PLAIN)),
     Row("three-bulk-1", _BULK, loads.send_in_bulk, 1, setup=_THREE),
     Row("three-bulk-12", _BULK, loads.send_in_bulk, 12, setup=_THREE),
     Row("three-small-100", _STEADY, loads.send_steadily, 100, 20, _THREE),
+    Row("three-commits", "one group commits, beside a load", loads.commit_beside_load, 1000, setup=_THREE),
+    Row("three-failover", "a node's crash and return under load", events.fail_over, 1000, 8, _THREE, events.warm_up),
+    Row("three-restarts", "a rolling restart under load", events.restart_each, 1000, 8, _THREE, events.warm_up),
     Row("flush-ms-bulk-1", f"{_BULK}, `log.flush.interval.ms=1000`", loads.send_in_bulk, 1, setup=_TIMED_FLUSH),
     Row(
         "flush-ms-three-12",
