@@ -15,7 +15,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup bench-long-requests bench-operations tiering-kafka bench-tiering
 .PHONY: site ci ci-long test-macos lock audit package release publish-containers publish-packages
-.PHONY: rehearse ci-rehearse pull-images
+.PHONY: rehearse ci-rehearse pull-images test-part-unit test-part-features test-part-rest
 .PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
@@ -111,11 +111,25 @@ format: setup
 test: setup-test
 	$(PYTEST) -m 'not extended and not long' --sample
 
-# It includes the sample of `make test`. The extended tests wait for processes even more of their time, so they get one
-# more worker.
+TEST_UNMARKED := $(PYTEST) --durations 25 -m 'not extended and not long'
+# The extended tests wait for processes even more of their time, so they get one more worker.
+TEST_EXTENDED := $(PYTEST) --durations 25 -n $$(($(WORKERS) + 1)) -m 'extended and not long'
+
+# It includes the sample of `make test`.
 test-all: setup
-	$(PYTEST) -m 'not extended and not long'
-	$(PYTEST) -n $$(($(WORKERS) + 1)) -m 'extended and not long'
+	$(TEST_UNMARKED)
+	$(TEST_EXTENDED)
+
+# `make test-all` in three parts of about equal length, which CI runs side by side.
+test-part-unit: setup
+	$(TEST_UNMARKED)
+	$(TEST_EXTENDED) tests/unit
+
+test-part-features: setup
+	$(TEST_EXTENDED) tests/features
+
+test-part-rest: setup
+	$(TEST_EXTENDED) --ignore=tests/unit --ignore=tests/features
 
 # SHARDS='zookeeper docker' selects shards of tests/shards/table.py.
 long: setup
@@ -124,7 +138,7 @@ long: setup
 
 # These three also install the tools that their tests need.
 ci:
-	.ci/run
+	.ci/run $(PART)
 
 ci-long:
 	.ci/run long $(SHARDS)

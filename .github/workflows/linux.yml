@@ -14,6 +14,10 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [unit, features, rest] # A test checks that they add up to `make check test-all`.
     # .ci/run installs Debian's packages as root. Tests mount small disks and create network namespaces, and wait for
     # orphaned processes to be reaped.
     container:
@@ -25,7 +29,9 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # A test compares the current code with the previous release's commit.
       - uses: mamba-org/setup-micromamba@v3
-      - run: make ci
+      - run: make ci PART="$PART"
+        env:
+          PART: ${{ matrix.part }}
 
   # As a newcomer runs the tests: without root, and on the newest Python.
   ordinary-user:

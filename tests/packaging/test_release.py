@@ -216,7 +216,8 @@ def test_all_workflows_use_the_same_version_of_an_action():
 
 def test_each_change_is_tested_in_the_container_and_by_an_ordinary_user():
     jobs = read_workflow("linux")["jobs"].values()
-    assert {job["steps"][-1]["run"]: "container" in job for job in jobs} == {"make ci": True, "make test": False}
+    is_in_container = {job["steps"][-1]["run"]: "container" in job for job in jobs}
+    assert is_in_container == {'make ci PART="$PART"': True, "make test": False}
 
 
 def test_a_test_without_the_mark_cannot_use_docker():
