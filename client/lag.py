@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from client.any_group import positions_of
 from client.client import Client
+from client.compacted_topics import find_own_changelogs
 from client.groups import SHARE, Group, Member, Position
 from client.offsets import leaders, list_offsets
 from client.partial_reader import PartialReader
@@ -92,7 +93,7 @@ def describe_full_lag(client: Client, group: Group, reader: PartialReader | None
     """Returns a group's lag in every partition of its topics, including those that are unassigned and have no committed
     offset.
 
-    The offsets of unavailable partitions are unknown.
+    The offsets of unavailable partitions are unknown. A stream job's own changelogs are left out.
     """
     reader = reader or PartialReader(client)
     reach = describe_lag(client, group, reader)
@@ -100,6 +101,9 @@ def describe_full_lag(client: Client, group: Group, reader: PartialReader | None
     others = sorted(partitions_of(client, group, known).keys() - known)
     ends = reader.offsets(dict.fromkeys(others, LATEST))
     reach += [PartitionLag(each, None, ends[each].offset if each in ends else None, None) for each in others]
+    uncommitted = {each.partition.topic for each in reach} - {each.partition.topic for each in reach if each.position}
+    changelogs = find_own_changelogs(client, group.id, uncommitted)
+    reach = [each for each in reach if each.partition.topic not in changelogs]
     starts = reader.offsets({each.partition: EARLIEST for each in reach if each.position is None})
     reach = [each._replace(start=starts[each.partition].offset) if each.partition in starts else each for each in reach]
     return _with_sharers(reach, group.members) if group.type == SHARE else reach

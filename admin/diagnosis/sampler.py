@@ -22,6 +22,7 @@ from admin.diagnosis.metadata import brokers_of, topics_of
 from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
+from client.compacted_topics import find_own_changelogs
 from client.errors import ClientError, UnreachableError, UnsupportedApiError, check
 from client.group_offsets import committed_at, start_offsets_at
 from client.groups import DEAD, EMPTY, SHARE
@@ -210,9 +211,18 @@ class ClusterSampler:
         if types:
             self._subscriptions |= dict.fromkeys(types)
             found = ask_subscriptions(self._client, broker, types)
-            self._subscriptions |= found
+            self._subscriptions |= {group: self._drop_changelogs(group, topics) for group, topics in found.items()}
             self._denied.update(group for group, topics in found.items() if topics is None)
             self._described.update(types)
+
+    def _drop_changelogs(self, group: str, topics: set[str] | None) -> set[str] | None:
+        if not topics:
+            return topics
+        uncommitted = topics - {each.topic for each in self._positions[group]}
+        if not uncommitted:
+            return topics
+        visible = (each.name for each in self.snapshot.topics if each.name in uncommitted)
+        return topics - find_own_changelogs(self._client, group, visible)
 
 
 def _list_groups(client: Client, broker: int) -> list[ListGroupsResponse.ListedGroup]:

@@ -29,6 +29,7 @@ from broker.coordinator.groups.streams.streams_group import StreamsGroup
 from broker.coordinator.runtime.results import ResultOrFuture, resolve
 from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import SharePartitionKey
+from broker.lag.group_offsets import is_own_changelog
 from broker.metadata.image import TopicsImage
 from protocol.errors import ApiError, ErrorCode
 from protocol.patterns.re2 import compile_re2
@@ -65,6 +66,7 @@ def describe(services: NodeServices, changed_s: Callable[[str], float]) -> list[
                 for name in (*_topics(group), *_undiscovered_topics(group, services))
             },
             _members(group, image),
+            _find_changelogs(shard, group, services),
         )
         for shard in services.groups.active_shards()
         for group in shard.with_members()
@@ -86,6 +88,11 @@ def _topics(group: AnyGroup) -> list[str]:
     if isinstance(group, StreamsGroup):
         return sorted(group.topology.readers if group.topology else ())
     return sorted(group.topics)
+
+
+def _find_changelogs(shard: GroupShard, group: AnyGroup, services: NodeServices) -> list[str]:
+    image, layers = services.metadata.image, services.dynamic_config.layers
+    return [name for name in _topics(group) if is_own_changelog(shard, group.group_id, name, image, layers)]
 
 
 def _undiscovered_topics(group: AnyGroup, services: NodeServices) -> list[str]:

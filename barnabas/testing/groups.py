@@ -4,6 +4,9 @@ A fetch does not name its group, only its client id. So a partition counts as re
 the client id of the member that owns it. That proves nothing if another reader has the same client id and topic. The
 calls raise an error if that reader is a running group, and cannot detect any other. Share groups do name themselves in
 their fetches.
+
+A paused partition is not fetched, and the protocol does not show the pause. So the calls skip a stream job's own
+changelogs, and a test can name the topics to wait for.
 """
 
 from __future__ import annotations
@@ -21,20 +24,27 @@ from .waiting import Deadline, Steps
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 Offsets = dict[tuple[str, int], int]
+TopicNames = list[str] | tuple[str, ...] | set[str] | None
 
 TIMEOUT_S: Final = 30.0
 """The default timeout. Several classic members can need three rounds of heartbeats, which take three seconds each."""
 _POLLING_ADVICE: Final = (
-    "A consumer joins and fetches only while it is polled, and skips paused partitions; if the test polls it, pass "
-    "meanwhile=. A killed or static member stays in its group until its session times out, or expire(wait=False)"
+    "A consumer joins and fetches only while it is polled; if the test polls it, pass meanwhile=. It skips paused "
+    "partitions; if it pauses a topic, name its other topics with topics=. A killed or static member stays in its "
+    "group until its session times out, or expire(wait=False)"
 )
 
 
 class RunningGroup:
     @check_arguments
-    def __init__(self, group: str, timeout: float, queries: Queries, nodes: Callable[[], list[Member]]) -> None:
+    def __init__(
+        self, group: str, topics: TopicNames, timeout: float, queries: Queries, nodes: Callable[[], list[Member]]
+    ) -> None:
         """Prepares one call. `nodes` returns all nodes, running or not."""
+        if topics is not None and not (topics and all(isinstance(each, str) for each in topics)):
+            raise ValueError(f"topics takes the names of one or more topics, not {topics!r}")
         self._name = group
+        self._chosen_topics = topics
         self._deadline = Deadline(timeout)
         self._queries = queries
         self._nodes = nodes
@@ -95,6 +105,14 @@ class RunningGroup:
     def _group(self) -> Membership:
         return self._all[self._name]
 
+    @property
+    def _topics(self) -> set[str]:
+        """The topics that the group is expected to fetch."""
+        if self._chosen_topics is not None:
+            return set(self._chosen_topics)
+        assigned = {topic for member in self._group.members for topic, _ in member.partitions}
+        return assigned.union(self._group.topics).difference(self._group.changelogs)
+
     def _until(self, find_problem: Callable[[], str | None], advice: str = "") -> Steps[None]:
         return self._deadline.until(find_problem, advice + _POLLING_ADVICE)
 
@@ -137,6 +155,11 @@ class RunningGroup:
                 return f"group {self._name} cannot read: {describe_missing('topic', topic, existing)}"
         if not group.is_stable:
             return f"group {self._name} is still rebalancing"
+        for topic in sorted(self._chosen_topics or ()):
+            if topic not in group.topics:
+                return f"group {self._name} does not subscribe to topic {topic}"
+            if not group.topics[topic]:
+                return f"group {self._name} cannot read: {describe_missing('topic', topic, self._queries.topics())}"
         subscribed = {(topic, index) for topic, count in group.topics.items() for index in range(count)}
         if subscribed - assigned or not assigned:
             return f"group {self._name} has not assigned {_list(subscribed - assigned) or 'any partitions'}"
@@ -146,9 +169,11 @@ class RunningGroup:
         self._check_client_ids()
         fetches = self._fetches(self._group.changed_s)
         fetched = {(each.reader, each.topic, each.partition) for each in fetches if each.is_connected}
+        topics = self._topics
         for member in self._group.members:
             reader = self._name if self._group.is_queue else member.client_id
-            if missing := [each for each in member.partitions if (reader, *each) not in fetched]:
+            expected = [(topic, partition) for topic, partition in member.partitions if topic in topics]
+            if missing := [each for each in expected if (reader, *each) not in fetched]:
                 return f"client {member.client_id} of group {self._name} has not fetched {_list(missing)}"
         return None
 
@@ -158,7 +183,7 @@ class RunningGroup:
             if other is own or own.is_queue or other.is_queue:
                 continue
             client_ids = {each.client_id for each in own.members} & {each.client_id for each in other.members}
-            if client_ids and (topics := own.topics.keys() & other.topics.keys()):
+            if client_ids and (topics := self._topics & other.topics.keys()):
                 raise BrokerError(
                     f"groups {own.group} and {other.group} both read topic {min(topics)} with the client id "
                     f"{min(client_ids)}, so their fetches cannot be told apart. Give each group a client id of its own"
@@ -169,23 +194,27 @@ class RunningGroup:
     def _start_at(self, record: Record) -> Offsets:
         if record.partition >= self._group.topics.get(record.topic, 0):
             raise BrokerError(f"group {self._name} does not read {_list([(record.topic, record.partition)])}")
+        if record.topic not in self._topics:
+            raise BrokerError(f"to deliver a record of topic {record.topic} again, name that topic in topics=")
         return {(record.topic, record.partition): record.offset}
 
     def _find_starts(self) -> Offsets:
         """Returns the lowest offsets that the group has fetched in this test."""
         if any(node.process.has_stopped or node.process.is_paused for node in self._nodes()):
             # That node's part of the history is missing, and too many records are better than too few.
-            return {each: 0 for member in self._group.members for each in member.partitions}
+            assigned = [each for member in self._group.members for each in member.partitions]
+            topics = self._topics
+            return {(topic, partition): 0 for topic, partition in assigned if topic in topics}
         pasts = [node.process.ask(PastMembers(self._name), dict[str, float]) for node in self._running()]
         joined = [(client_id, since_s) for past in pasts for client_id, since_s in past.items()]
         return self._lowest_fetched(min(since_s for _, since_s in joined), {client_id for client_id, _ in joined})
 
     def _lowest_fetched(self, since_s: float, client_ids: Collection[str]) -> Offsets:
-        group = self._group
+        group, topics = self._group, self._topics
         readers = {self._name} if group.is_queue else client_ids
         lowest: Offsets = {}
         for each in self._fetches(since_s):
-            if each.reader in readers and group.topics.get(each.topic):
+            if each.reader in readers and each.topic in topics and group.topics.get(each.topic):
                 key = each.topic, each.partition
                 lowest[key] = min(each.lowest_offset, lowest.get(key, each.lowest_offset))
         return lowest

@@ -30,7 +30,7 @@ from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .client_settings import ClientSettings
 from .errors import BrokerError, describe_missing
 from .faults import InjectedFault
-from .groups import TIMEOUT_S, Offsets, RunningGroup
+from .groups import TIMEOUT_S, Offsets, RunningGroup, TopicNames
 from .members import Member
 from .messages import (
     ClearFaults,
@@ -285,66 +285,121 @@ class Helpers(ABC):
         await run_async(self._until_consumed(topic, group, timeout), meanwhile)
 
     def wait_until_reading(
-        self, group: str, *, members: int = 1, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        members: int = 1,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """Waits until the next record will reach a group, even with `auto.offset.reset=latest`.
 
         The group is then stable with at least `members` members, and each partition has since been fetched under its
         member's client id. Raises TimeoutError, or BrokerError if another group has the same client id and topic.
+
+        A paused partition is never fetched. So this call, `rebalance`, `expire` and `redeliver` skip the changelogs of
+        Quix Streams. With `topics`, they wait only for those topics.
         """
-        run_blocking(self._group(group, timeout).until_reading(members), meanwhile, "wait_until_reading_async")
+        run_blocking(self._group(group, topics, timeout).until_reading(members), meanwhile, "wait_until_reading_async")
 
     async def wait_until_reading_async(
-        self, group: str, *, members: int = 1, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        members: int = 1,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """The form of `wait_until_reading` for coroutines."""
-        await run_async(self._group(group, timeout).until_reading(members), meanwhile)
+        await run_async(self._group(group, topics, timeout).until_reading(members), meanwhile)
 
     def rebalance(
-        self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        wait: bool = True,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """Makes a group rebalance and, with `wait`, waits until all its members read again.
 
         Eager members give up their partitions and rejoin. Cooperative members and those of the consumer protocol keep
         their partitions.
         """
-        run_blocking(self._group(group, timeout).rebalance(wait), meanwhile, "rebalance_async")
+        run_blocking(self._group(group, topics, timeout).rebalance(wait), meanwhile, "rebalance_async")
 
     async def rebalance_async(
-        self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        wait: bool = True,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """The form of `rebalance` for coroutines."""
-        await run_async(self._group(group, timeout).rebalance(wait), meanwhile)
+        await run_async(self._group(group, topics, timeout).rebalance(wait), meanwhile)
 
-    def expire(self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None) -> None:
+    def expire(
+        self,
+        group: str,
+        *,
+        wait: bool = True,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
+    ) -> None:
         """Removes a group's members as after a session timeout and, with `wait`, waits until they all read again.
 
         The members lose their partitions, and their commits are refused until they have joined again.
         """
-        run_blocking(self._group(group, timeout).expire(wait), meanwhile, "expire_async")
+        run_blocking(self._group(group, topics, timeout).expire(wait), meanwhile, "expire_async")
 
     async def expire_async(
-        self, group: str, *, wait: bool = True, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        wait: bool = True,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """The form of `expire` for coroutines."""
-        await run_async(self._group(group, timeout).expire(wait), meanwhile)
+        await run_async(self._group(group, topics, timeout).expire(wait), meanwhile)
 
     def redeliver(
-        self, group: str, *, since: Record | None = None, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        since: Record | None = None,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """Makes a running group get its records again, as after a crash between processing and committing.
 
         The members expire, and the offsets go back to where the group began in this test, or to the record `since` in
         its partition, but never forward. The call returns once those offsets have been fetched; `wait_until_consumed`
         then waits until they are processed. Raises TimeoutError, or BrokerError if the group has read nothing.
+
+        With `topics`, only those topics go back. A stream job keeps its state, so it counts the records twice.
         """
-        run_blocking(self._group(group, timeout).redeliver(since), meanwhile, "redeliver_async")
+        run_blocking(self._group(group, topics, timeout).redeliver(since), meanwhile, "redeliver_async")
 
     async def redeliver_async(
-        self, group: str, *, since: Record | None = None, timeout: float = TIMEOUT_S, meanwhile: Meanwhile = None
+        self,
+        group: str,
+        *,
+        since: Record | None = None,
+        topics: TopicNames = None,
+        timeout: float = TIMEOUT_S,
+        meanwhile: Meanwhile = None,
     ) -> None:
         """The form of `redeliver` for coroutines."""
-        await run_async(self._group(group, timeout).redeliver(since), meanwhile)
+        await run_async(self._group(group, topics, timeout).redeliver(since), meanwhile)
 
     # Faults.
 
@@ -519,8 +574,8 @@ class Helpers(ABC):
             raise BrokerError(f"no node can be reached: {states or 'none is started'}")
         return sorted(members, key=lambda member: member not in connected)
 
-    def _group(self, group: str, timeout: float) -> RunningGroup:
-        return RunningGroup(group, timeout, self._queries, lambda: self._all_members)
+    def _group(self, group: str, topics: TopicNames, timeout: float) -> RunningGroup:
+        return RunningGroup(group, topics, timeout, self._queries, lambda: self._all_members)
 
     @check_arguments
     def _until_records(self, topic: str, count: int, timeout: float, uncommitted: bool) -> Steps[list[Record]]:

@@ -248,6 +248,8 @@ class Membership:
     topics: dict[str, int]
     """The number of partitions in each subscribed topic; 0 if the topic does not exist."""
     members: list[GroupMember]
+    changelogs: list[str]
+    """The subscribed topics in which a stream job keeps its state. It pauses them, except to restore that state."""
 
 
 @_message

@@ -16,7 +16,8 @@ from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.lag.backlog import GroupPolicy
 from broker.metadata.image import ConfigResource, ConfigResourceType, MetadataImage
-from config.definition import as_int
+from common.quix_topics import is_changelog_of
+from config.definition import as_int, as_list
 from protocol.errors import DecodeError
 from protocol.extensions.group_backlog import LIMIT_KEY
 from protocol.ids import TopicPartition, Uuid
@@ -59,6 +60,16 @@ def has_left_topic(shard: GroupShard, group_id: str, topic: str) -> bool:
     """
     group = shard.groups.get(group_id)
     return group is not None and group.state_name == "Stable" and not group.is_subscribed_to(topic)
+
+
+def is_own_changelog(shard: GroupShard, group_id: str, name: str, image: MetadataImage, layers: ConfigLayers) -> bool:
+    """Whether a group keeps its state in a topic, and so is not expected to read it (`common/quix_topics.py`)."""
+    if not is_changelog_of(group_id, name) or (topic := image.topics.by_name.get(name)) is None:
+        return False
+    commits = shard.store.committed.by_group.get(group_id, {}).get(name, {})
+    if any(each.committed_offset >= 0 and is_valid_for(each.topic_id, topic.id) for each in commits.values()):
+        return False
+    return "compact" in as_list(layers.topic_values(image.configs.of_topic(name))["cleanup.policy"])
 
 
 def find_partly_subscribed(shard: GroupShard, group_id: str) -> Collection[str] | None:
@@ -119,11 +130,12 @@ def read_commits(
 
 
 def find_expected(
-    shard: GroupShard, group_id: str, image: MetadataImage, earlier: Mapping[str, Collection[int]]
+    shard: GroupShard, group_id: str, image: MetadataImage, layers: ConfigLayers, earlier: Mapping[str, Collection[int]]
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
     """Yields the partitions that a group is expected to read, as (topic, {partition: NO_COMMIT}).
 
-    These are all partitions of the subscribed topics, plus the partitions in `earlier`.
+    These are all partitions of the subscribed topics, plus the partitions in `earlier`, but not those of the group's
+    own changelogs.
 
     `earlier` lists the expected partitions that had no committed offset at the previous lag sample. If the members
     crash, the group loses its subscriptions, and only this list still names those partitions. A partition in `earlier`
@@ -131,11 +143,14 @@ def find_expected(
     """
     topics = image.topics.by_name
     for name in sorted(read_subscriptions(shard, group_id)):
-        if name in topics:
+        if name in topics and not is_own_changelog(shard, group_id, name, image, layers):
             yield (name, topics[name].id), dict.fromkeys(topics[name].partitions, NO_COMMIT)
     if shard.groups.get(group_id) is not None:
         for name, numbers in earlier.items():
-            if numbers and (topic := topics.get(name)) and not has_left_topic(shard, group_id, name):
+            topic = topics.get(name)
+            if not numbers or topic is None or has_left_topic(shard, group_id, name):
+                continue
+            if not is_own_changelog(shard, group_id, name, image, layers):
                 yield (name, topic.id), {each: NO_COMMIT for each in numbers if each in topic.partitions}
 
 

@@ -174,7 +174,7 @@ class LagMonitor:
         group.policy = read_policy(group.id, group.id in group.shard.share.groups, self._image(), self._layers())
         group.ownership.sample(self._image(), self._clock.monotonic())
         earlier = group.find_uncommitted(self._find_stored(group))
-        expected = find_expected(group.shard, group.id, self._image(), earlier)
+        expected = find_expected(group.shard, group.id, self._image(), self._layers(), earlier)
         offsets: TopicOffsets = {}
         for key, some in chain(expected, read_commits(group.shard, group.id, self._image)):
             offsets[key] = offsets[key] | some if key in offsets else some
