@@ -35,13 +35,14 @@ class _Pattern(NamedTuple):
     suffix: str
 
     def matches(self, topic: str) -> bool:
-        if not (topic.startswith(self.prefix) and topic.endswith(self.suffix)):
-            return False
-        # The hyphen of a suffix can be the separator too, as in `shop-changelog`.
-        return self.separator in topic.removeprefix(self.prefix)
+        has_ends = topic.startswith(self.prefix) and topic.endswith(self.suffix)
+        return has_ends and self.separator in self._strip(topic)
 
     def names_group(self, topic: str, group: str) -> bool:
-        return topic.startswith(f"{self.prefix}{group}{self.separator}")
+        return self._strip(topic).startswith(f"{group}{self.separator}")
+
+    def _strip(self, topic: str) -> str:
+        return topic.removeprefix(self.prefix).removesuffix(self.suffix)
 
 
 _PATTERNS: Final = (

@@ -17,6 +17,7 @@ from admin.offsets import (
     plan_seek,
     require_empty_group,
 )
+from admin.stream_jobs import leave_out_internal_topics, warn_of_kept_state
 from client.client import Client
 from client.coordinators import list_completely
 from client.errors import ClientError, check, with_remedy
@@ -318,6 +319,9 @@ def _plan_seek(client: Client, group_type: str, options: argparse.Namespace) -> 
     now = offsets_of_group(client, group, group_type)
     if not now and not chosen:
         raise ClientError(f"Group {group} has no offsets: name topics with --topic")
+    if not chosen and group_type != SHARE:
+        now, warnings = leave_out_internal_topics(client, group, now)
+        warn(*warnings)
     seek = plan_seek(client, group, now, chosen, options.by if options.to is None else options.to)
     warn(*seek.warnings)
     return seek.offsets
@@ -509,6 +513,7 @@ def _change_offsets(
         raise ClientError("There are no offsets to set")
     for sentence in describe_moves(moves, types):
         note(sentence, form)
+    warn(*warn_of_kept_state(client, moves, types))
     if options.dry_run:
         return OK
     confirm(f"Set these offsets of {describe_names(list(types), 'group')}?", options.yes)

@@ -63,6 +63,22 @@ def test_a_shift_in_one_topic_leaves_out_the_partitions_without_a_commit(served,
     assert form.confirm().page.status == 303 and read_offsets(client, name) == [3]
 
 
+@pytest.mark.parametrize("partition", ["", "0"])
+def test_a_stream_job_is_warned_and_its_internal_topic_moves_only_by_name(served, client, name, partition):
+    group = f"job{partition}"
+    repartition = f"repartition__{group}--orders--user"
+    for topic in (repartition, f"changelog__{group}--orders--default"):
+        shop.create(client, NewTopic(topic, 1))
+    Producer().write(client, repartition, [NewRecord(None, b"x", 0)] * 2)
+    commit(client, group, {TopicPartition(name, 0): 4, TopicPartition(repartition, 0): 2})
+    form = open_form(served.app, f"/group/offsets?id={group}&to=start&partition={partition}")
+    assert "will count twice" in form.page.text and form.confirm().page.status == 303
+    assert committed(client, group)[TopicPartition(name, 0)].offset == 0
+    assert read_offsets(client, group)[0] == 2
+    form = open_form(served.app, f"/group/offsets?id={group}&topic={repartition}&to=by&at=-1")
+    assert form.confirm().page.status == 303 and read_offsets(client, group)[0] == 1
+
+
 def test_a_move_sets_the_end_that_was_shown(served, client, name):
     form = open_form(served.app, f"/group/offsets?id={name}&to=end")
     Producer().write(client, name, [NewRecord(None, b"x", 0)])

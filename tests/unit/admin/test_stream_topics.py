@@ -13,6 +13,7 @@ from admin.stream_topics import classify, classify_for_group, find_for_group
         ("repartition__shop--clicks--by-changelog", ("Quix Streams", "repartition")),
         ("shop-orders", None),
         ("changelog", None),
+        ("shop-changelog", None),
         ("changelog__shop", None),
         ("shop-changelog-archive", None),
     ],
