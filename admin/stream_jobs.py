@@ -1,7 +1,7 @@
 """Protects stream jobs when their offsets move, for `group seek`, `group import` and the console.
 
-Moving a job back does not move its state back, so it counts the records again. If its repartition topics moved back too,
-it would get each record from there twice more: the old copy and the new one.
+Moving a job back does not move its state back, so it counts the records again. If its repartition topics moved back
+too, it would get each record from there twice more: the old copy and the new one.
 """
 
 from __future__ import annotations

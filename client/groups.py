@@ -31,6 +31,8 @@ CONSUMER: Final = "consumer"
 
 The same string also names the new rebalance protocol of KIP-848.
 """
+CONNECT: Final = "connect"
+"""The protocol type of the groups of Kafka Connect's workers."""
 CLASSIC: Final = "classic"
 SHARE: Final = "share"
 STREAMS: Final = "streams"

@@ -2,8 +2,8 @@
 
 A name has the form `ROLE__GROUP--REST`. `admin/stream_topics.py` has the rule for all stream libraries.
 
-A job with state subscribes to its changelogs, but pauses them except while it restores that state. The protocol does not
-show a pause, so the job seems to leave these records unread. The lag checks and the test fixtures therefore skip a
+A job with state subscribes to its changelogs, but pauses them except while it restores that state. The protocol does
+not show a pause, so the job seems to leave these records unread. The lag checks and the test fixtures therefore skip a
 group's *own changelog*: a compacted topic that is named as its changelog, and in which it has no commit.
 """
 

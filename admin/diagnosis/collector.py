@@ -24,6 +24,7 @@ from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.access_checker import AccessChecker, ask_access
 from admin.diagnosis.broker_clients import BrokerClients, led_partitions, reachable
 from admin.diagnosis.broker_reports import ask_progress, ask_statuses, read_statuses
+from admin.diagnosis.connect_tasks import collect_failed_tasks
 from admin.diagnosis.end_offsets import EndOffsetReader, StableTopics
 from admin.diagnosis.findings.addresses import has_wrong_advertised_address
 from admin.diagnosis.findings.disk_space import find_local_retention, list_large_topics
@@ -146,7 +147,7 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 21
+    STEPS: Final = 22
 
     def run(self, *, reads_rebalances: bool = True, stable_topics: StableTopics | None = None) -> Snapshot:
         """Collects and returns the snapshot.
@@ -216,6 +217,7 @@ class SnapshotCollector:
             "transactions": lambda _: collect_open_transactions(clients, snapshot, self._ends),
             "groups": lambda _: collect_unstable_groups(clients, snapshot, reads_rebalances),
             "progress of groups": lambda part: self._ask_lags(clients, part),
+            "tasks of Kafka Connect": lambda _: collect_failed_tasks(clients, snapshot),
             "dead letter topics": lambda _: self._check_dead_letter_topics(clients),
         }
         for done, (name, ask) in enumerate(parts.items()):

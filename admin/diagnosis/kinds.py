@@ -452,6 +452,15 @@ DEAD_LETTER_TOPIC_UNUSABLE: Final = _declare(
     impact=Impact.APPLICATION,
     headline="a queue loses dead letters",
 )
+CONNECT_TASK_FAILED: Final = _declare(
+    "connect-task-failed",
+    Area.APPLICATIONS,
+    Urgency.SENT_NOTE,
+    "A [task of Kafka Connect](../develop/client-frameworks.md#failed-tasks) has failed, and needs a restart.",
+    impact=Impact.APPLICATION,
+    headline="a connector's task has failed",
+    why_no_alert="Nodes do not read Connect's topics. Its workers have a metric for failed tasks.",
+)
 GROUP_BLOCKED: Final = _declare(
     "group-blocked",
     Area.APPLICATIONS,
@@ -982,6 +991,13 @@ TIERED_STORAGE_ON_NO_BROKER: Final = _declare(
 )
 NOT_LOOKED_AT: Final = _declare(
     "not-looked-at", Area.CHECKS, Urgency.SENT_NOTE, "A check could not run, for example without a permission."
+)
+CONNECT_NOT_CHECKED: Final = _declare(
+    "connect-not-checked",
+    Area.CHECKS,
+    Urgency.NOTE,
+    "Kafka Connect is running, but its [status topic](../develop/client-frameworks.md#failed-tasks) cannot be read.",
+    why_no_alert="It is about the login that checks.",
 )
 UNKNOWN_PROBLEM: Final = _declare(
     "unknown-problem",

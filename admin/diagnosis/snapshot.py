@@ -387,6 +387,16 @@ class Group(Struct):
     """Why a streams group is not ready. Set only if the group was still in the NotReady state at the last poll."""
 
 
+class FailedTask(Struct):
+    """A failed task of Kafka Connect, whose worker is a member of `group`."""
+
+    group: str
+    connector: str
+    task: int
+    exception: str = ""
+    """The exception's class. Its message is never stored, because it can contain passwords."""
+
+
 class Snapshot(Struct):
     taken_ms: int
     format: int = FORMAT
@@ -416,6 +426,11 @@ class Snapshot(Struct):
     unowned: list[UnownedPartitions] = []
     own_certificates: list[CertificateExpiry] = []
     """The expiry dates of the certificates used by the client that collected the snapshot."""
+    connect_groups: list[str] = []
+    """The groups of Kafka Connect that have workers."""
+    failed_tasks: list[FailedTask] = []
+    connect_unchecked: str = ""
+    """Why tasks may be missing from `failed_tasks`, if the cause is a lasting one, such as a missing permission."""
     has_share_groups: bool = False
     dead_letter_problems: dict[str, str] = {}
     """For each share group that loses dead letters, the reason."""

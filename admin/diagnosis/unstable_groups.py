@@ -18,7 +18,7 @@ from admin.diagnosis.snapshot import Group, Snapshot
 from client.any_group import find_of_type
 from client.client import Client
 from client.errors import ClientError, check
-from client.groups import NOT_READY, SHARE, STREAMS
+from client.groups import CONNECT, DEAD, EMPTY, NOT_READY, SHARE, STREAMS
 from client.offsets import offsets_from
 from client.range_reader import RangePart, RangeReader
 from client.reader import FetchConfig
@@ -61,6 +61,9 @@ def _find_at(client: Client, broker: int, snapshot: Snapshot, reads_rebalances: 
     listed = client.retry(lambda: _list_groups(client, [broker]))
     if any(each.group_type == SHARE for each in listed):
         snapshot.has_share_groups = True
+    snapshot.connect_groups.extend(
+        each.group_id for each in listed if each.protocol_type == CONNECT and each.group_state not in (EMPTY, DEAD)
+    )
     for group, (states, seconds) in _watch_unstable(client, [broker], listed).items():
         found = groups.setdefault(group, Group(id=group))
         found.states, found.seconds = states, seconds

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from admin.dead_letters.topics import DeadLetterTopic
-from admin.diagnosis.explain import dead_letters, queue, rejected_members, streams
+from admin.diagnosis.explain import dead_letters, hot_partitions, queue, rejected_members, streams
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
 from admin.diagnosis.unowned_partitions import LongUnowned, find_long_unowned
@@ -118,6 +118,8 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """The subscribed partitions that are assigned to no member, although the group is stable."""
     long_unowned: LongUnowned | UnsetType = UNSET
     """The partitions that have had no owner for too long to be merely new. Only a Barnabas coordinator reports them."""
+    hot: list[hot_partitions.HotPartition] | UnsetType = UNSET
+    """The partitions that get most of their topic's records."""
     type: str | UnsetType = UNSET
     """The group's type, such as `share`. Unset for consumer groups.
 
@@ -177,6 +179,7 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         facts.past_end = [str(each.partition) for each in lags if (each.lag or 0) < 0] or UNSET
         facts.unowned = _find_unowned(group, lags) or UNSET
         facts.long_unowned = _find_long_unowned(client, group) or UNSET
+        facts.hot = hot_partitions.collect_facts(client, lags, asked_ms) or UNSET
         facts.lags = _lags(client, group)
         if (time_lag := describe_time_lag(client, group)) is not None:
             facts.time = time_lag.total

@@ -116,6 +116,10 @@ class Connectors:
                 self.restart(name, only_failed=True)
         return found
 
+    def trace(self, name: str, task: int) -> str:
+        """Returns the stack trace of a failed task."""
+        return str(self._rest.get(f"/connectors/{name}/tasks/{task}/status")["trace"])
+
     def configs(self) -> dict[str, dict[str, str]]:
         """Returns the configuration of each connector."""
         return {name: each["info"]["config"] for name, each in self._rest.get("/connectors?expand=info").items()}
