@@ -22,6 +22,7 @@ develop/clients#with-a-password: connect with username and password, create cred
 develop/clients#recommended-settings: avoid losing messages, reliable delivery, at least once, acks
 develop/client-frameworks#kafka-connect: source and sink connectors, database, Postgres, MySQL
 develop/changing-applications: deploy a new version of a consumer, static membership, cooperative rebalancing
+develop/pipelines: backfill, feature engineering, training set, machine learning, stream processing in Python, notebook
 develop/testing: automated tests, embedded broker, fixture
 develop/apply: topics as code, infrastructure as code, declarative YAML, GitOps, create topics at startup, provision
 develop/commands: command line tool

@@ -47,7 +47,9 @@ def test_the_tests_of_an_example_pass(name: str, module: str, count: int) -> Non
 
 def test_every_example_is_run() -> None:
     [parameters] = [mark for mark in test_the_tests_of_an_example_pass.pytestmark if mark.name == "parametrize"]  # type: ignore[attr-defined]
-    assert sorted(row.values[0] for row in parameters.args[1]) == sorted(each.name for each in EXAMPLES.iterdir())
+    names = [row.values[0] for row in parameters.args[1]]
+    names.append("click_counts")  # guide/test_pipeline.py runs it, in an environment of its own.
+    assert sorted(names) == sorted(each.name for each in EXAMPLES.iterdir())
 
 
 FAILING = """\
