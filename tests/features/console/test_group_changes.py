@@ -1,5 +1,6 @@
 """The forms that move and delete a group's offsets."""
 
+import re
 from html import unescape
 
 import pytest
@@ -22,7 +23,7 @@ def client(served):
 @pytest.fixture
 def name(client, request):
     """A topic with 30 and 10 records, and a group of the same name that has read the first 4."""
-    name = request.node.originalname
+    name = re.sub(r"\W", "_", request.node.name)
     shop.create(client, NewTopic(name, 2))
     Producer().write(client, name, [NewRecord(None, b"x", each // 30) for each in range(40)])
     commit(client, name, {TopicPartition(name, 0): 4})
