@@ -183,13 +183,14 @@ class JournalRounds:
             if not (is_open and self._may_have_entry(replica)):
                 host.flush_instead(replica)
                 continue
-            if replica.is_writing and (end is None or not end.is_part_of(replica.log)):
+            log = replica.log
+            if not replica.is_writing:
+                if log.synced_end == log.log_end_offset:
+                    continue
+                end = log.find_journal_end()
+            elif end is None or not end.is_part_of(log):
                 replica.when_idle(partial(self._request_up_to_end, replica))
                 continue
-            if not replica.is_writing:
-                if replica.log.synced_end == replica.log.log_end_offset:
-                    continue
-                end = replica.log.find_journal_end()
             if end is None:
                 host.flush_instead(replica)
                 continue
