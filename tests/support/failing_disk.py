@@ -7,6 +7,8 @@ import struct
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from tests.support.disk_images import mounted_image
 from tests.support.waiting import wait_until
 
@@ -51,6 +53,14 @@ def fail_background_writes(disk, paths):
             with path.open("rb") as file:
                 _sync_file_range(file, _WRITE)
         wait_until(lambda: in_flight.read_text().split() == ["0", "0"])
+
+
+def fail_syncs(disk, paths):
+    """Lets the device fail a sync of each file. That would shut ext4 and XFS down, but Btrfs goes on."""
+    with _refusing_writes(disk):
+        for path in paths:
+            with path.open("rb") as file, pytest.raises(OSError):
+                os.fdatasync(file.fileno())
 
 
 def _sync_file_range(file, flags):
