@@ -56,7 +56,7 @@ def fail_background_writes(disk, paths):
 
 
 def fail_syncs(disk, paths):
-    """Lets the device fail a sync of each file. That would shut ext4 and XFS down, but Btrfs goes on."""
+    """Lets the device fail a sync of each file. The file system may turn read-only."""
     with _refusing_writes(disk):
         for path in paths:
             with path.open("rb") as file, pytest.raises(OSError):

@@ -19,8 +19,11 @@ SYNCED = {"log.flush.interval.messages": "1", "offsets.topic.replication.factor"
 PARTITIONS = 100
 
 
-@pytest.mark.parametrize("loses_power", [True, False], ids=["power failure", "restart"])
-@pytest.mark.parametrize("kind", ["ext4", "xfs", "btrfs"])
+@pytest.mark.parametrize(
+    ("kind", "loses_power"),
+    # Btrfs stays read-only after a failed sync, so a node cannot start there before a reboot.
+    [("ext4", True), ("ext4", False), ("xfs", True), ("xfs", False), ("btrfs", True)],
+)
 def test_the_journal_has_the_records_whose_segments_could_not_be_written(tmp_path, kind, loses_power):
     cluster = Cluster(tmp_path, [COMBINED], SYNCED)
     [node] = cluster.brokers
