@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence, Set
+from itertools import chain
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from client.client import OF_TRANSACTION, Client, Node
@@ -67,7 +69,11 @@ def list_transactions(client: Client, states: Collection[str] = (), longer_than_
 
     def attempt() -> list[Listing]:
         found = client.map(lambda each: list_transactions_at(client, each, states, longer_than_ms), client.view().nodes)
-        return sorted(each for of_broker in found for each in of_broker)
+        # While an id moves to another coordinator, both may list it.
+        by_id: dict[str, Listing] = {}
+        for each in sorted(chain.from_iterable(found), key=attrgetter("id", "coordinator")):
+            by_id.setdefault(each.id, each)
+        return list(by_id.values())
 
     return client.retry(attempt)
 
