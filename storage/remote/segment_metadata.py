@@ -157,6 +157,8 @@ def _updated_record(update: SegmentUpdate) -> RemoteLogSegmentMetadataUpdateReco
 def _segment_of(record: RemoteLogSegmentMetadataRecord) -> RemoteSegment:
     if not record.segment_leader_epochs or not 0 <= record.start_offset <= record.end_offset:
         raise DecodeError("a remote segment has no leader epoch, or no offset")
+    if record.segment_size_in_bytes < 0:
+        raise DecodeError("a remote segment has a negative size")
     partition = record.remote_log_segment_id.topic_id_partition
     return RemoteSegment(
         topic=partition.name,

@@ -47,7 +47,8 @@ def test_events_survive_encoding_and_invalid_ones_are_refused():
     added = segment(5, 9, {1: 5, 3: 7}, id=bytes(16), custom_metadata=b"x", is_txn_index_empty=True)
     for event in (added, update_of(added, DELETING, 2, 77)):
         assert decode_event(encode_event(event)) == event
-    for value in (b"", b"\x01\x09\x00", encode_event(replace(added, leader_epochs=()))):
+    invalid = replace(added, leader_epochs=()), replace(added, size=-1)
+    for value in (b"", b"\x01\x09\x00", *map(encode_event, invalid)):
         with pytest.raises(DecodeError):
             decode_event(value)
 
