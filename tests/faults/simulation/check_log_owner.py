@@ -29,7 +29,7 @@ EXCEPTIONS = {
     "fail": "It must not wait for a thread that may hang, and nothing undoes it.",
     "note_missing": "Reads on any thread report the gaps that they find.",
     "release_segments": "It must not wait in a cancelled task, and nobody else changes the field during a claim.",
-    "take_deletions": "A busy log must free space too. At worst, files set aside meanwhile stay until a start.",
+    "take_deletions": "A busy log must free space too. Files that are set aside meanwhile wait for the next call.",
 }
 """The changes that need not wait for the thread, with the reasons."""
 OWN_MODULES = ("storage.log", "storage.readable_log")

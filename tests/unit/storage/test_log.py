@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import itertools
 from collections.abc import Sequence
 
 import pytest
@@ -631,6 +632,28 @@ class TestRetention:
         remove_files(log.files, log.take_deletions(NOW + 500))
         assert not [name for name in names(log.files) if name.endswith(".deleted")]
         assert log.next_deletion_ms is None
+
+    @pytest.mark.parametrize("interrupted_at", range(2))
+    def test_files_that_a_thread_sets_aside_meanwhile_are_removed_too(self, interrupted_at: int) -> None:
+        log = self.aged(LogConfig(segment_bytes=1000, retention_ms=100, file_delete_delay_ms=0))
+        log.delete_old_segments(log.segments[0].largest_timestamp() + 101)
+        comparisons = itertools.count()
+
+        class InterruptingTime(int):
+            """Does the thread's work during one of the comparisons with this time."""
+
+            def __ge__(self, other: int) -> bool:
+                if next(comparisons) == interrupted_at:
+                    log.truncate_fully_and_start_at(100, NOW)
+                return int(self) >= other
+
+            def __lt__(self, other: int) -> bool:
+                return not self >= other
+
+        remove_files(log.files, log.take_deletions(InterruptingTime(NOW + 10**6)))
+        remove_files(log.files, log.take_deletions(FAR))
+        assert not [name for name in names(log.files) if name.endswith(".deleted")]
+        assert log.log_start_offset == 100
 
     def test_log_start_beyond_the_high_watermark(self) -> None:
         log = new_log()
