@@ -1,9 +1,10 @@
 """How long the largest requests keep a node from serving its other clients: `python -m bench.long_requests`.
 
 One node has 5,000 topics of two partitions, and 5,000 groups, of which a fifth have a member. Each row is the longest
-iteration of the node's event loop, in CPU time, during one request and the work that follows it. The row also names the
-functions in which that iteration spent its time. The exit status is 1 if a row exceeds 100 ms, or 50 ms for the
-list of connections.
+iteration of the node's event loop, in CPU time, during one request and the work that follows it. That includes the
+removal of deleted topics' folders, and a lag sample of all groups; the node's delays for both are shortened. The row
+also names the functions in which that iteration spent its time. The exit status is 1 if a row exceeds 100 ms, or 50 ms
+for the list of connections.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from bench.backup import WatchedNode, report, running
 from bench.watched_turns import FILE, TOLD_S
 from broker.environment.error_counts import ErrorCounts, error_counting
 from broker.environment.time_slicing import slices
+from broker.lag.monitor import UNUSED_GROUP_INTERVALS
 from client.addresses import parse_addresses
 from client.client import Client
 from protocol.apis import response_class
@@ -52,6 +54,7 @@ LIMIT_MS: Final = 100
 CONNECTIONS_LIMIT_MS: Final = 50
 CONNECTIONS: Final = 9000
 CONNECTIONS_ROW: Final = "`cluster connections`"
+DELETION_ROW: Final = "DeleteTopics"
 TOPICS: Final = 5000
 PARTITIONS: Final = 2
 COMPRESSED_PARTITIONS: Final = 100
@@ -179,15 +182,27 @@ def prepare_rows(requests: Requests, scale: float) -> Iterator[tuple[str, Callab
         )
     yield f"DeleteRecords for {len(names):,} topics", partial(requests.delete_records, names)
     yield (
-        f"DeleteTopics for {len(names):,} topics, beside as many groups",
+        f"{DELETION_ROW} for {len(names):,} topics, beside as many groups",
         partial(requests.send, DeleteTopicsRequest(topic_names=names, timeout_ms=DEADLINE_MS), 5),
     )
+
+
+def wait_for_deletion(data: Path, lag_interval_s: float) -> None:
+    """Waits until the deleted topics' folders are gone, and the lag monitor has had time to sample every group."""
+    poll(lambda: any(data.glob("db*")), lambda is_left: not is_left, "the folders are removed", pause_s=0.2)
+    time.sleep((UNUSED_GROUP_INTERVALS + 1) * lag_interval_s)
 
 
 def measure(directory: Path, scale: float, is_durable: bool, settle_s: float = SETTLE_S) -> dict[str, float]:
     """Prints each row, and returns its longest iteration in milliseconds."""
     turns, longest_ms = directory / "turns", {}
-    properties = PROPERTIES | ({"log.flush.interval.messages": "1"} if is_durable else {})
+    delay_ms = max(round(settle_s * 1000), 100)
+    properties = PROPERTIES | {
+        "barnabas.lag.sample.interval.ms": str(delay_ms),
+        "log.segment.delete.delay.ms": str(delay_ms),
+    }
+    if is_durable:
+        properties["log.flush.interval.messages"] = "1"
     with running(WatchedNode(directory / "node", properties), {FILE: str(turns)}) as node:
         for name, send in prepare_rows(Requests(node.bootstrap), scale):
             time.sleep(settle_s)
@@ -195,6 +210,8 @@ def measure(directory: Path, scale: float, is_durable: bool, settle_s: float = S
             begun_s = time.monotonic()
             send()
             took_s = time.monotonic() - begun_s
+            if name.startswith(DELETION_ROW):
+                wait_for_deletion(node.data, delay_ms / 1000)
             time.sleep(settle_s)
             noted = [line.split(" ", 2) for line in turns.read_text().splitlines()]
             longest_ms[name], functions = max(((float(ms), at) for _, ms, at in noted), default=(TOLD_S * 1000, ""))

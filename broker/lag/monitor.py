@@ -72,6 +72,14 @@ class _RemotePartition(NamedTuple):
     lowest_commit: int
 
 
+def _free_in_steps[T](items: list[T]) -> Iterator[None]:
+    """Empties a list that may have the last references to its items, as after thousands of topics were deleted. Freeing
+    them all at once would block the event loop."""
+    while items:
+        items.pop()
+        yield
+
+
 class LagMonitor:
     def __init__(
         self,
@@ -162,7 +170,8 @@ class LagMonitor:
             if shards.get(group.shard.topic_partition.partition) is group.shard:
                 self._report_expired_offsets(group)
                 yield
-        self._sampled = sampled
+        earlier, self._sampled = list(self._sampled.values()), sampled
+        yield from _free_in_steps(earlier)
 
     def _report_expired_offsets(self, group: SampledGroup) -> None:
         for topic, count in group.expiry.take_expired(self._image(), self._clock.wall_ms()).items():
@@ -241,7 +250,8 @@ class LagMonitor:
                     if history.sample(log.last_stable_offset, log.high_watermark, offsets[number], now_s):
                         history.start = log.log_start_offset
                 yield
-        self._histories = histories
+        earlier, self._histories = list(self._histories.values()), histories
+        yield from _free_in_steps(earlier)
 
     def _sample_positions(
         self, groups: list[SampledGroup], doubtful: list[tuple[TopicPartition, Position]]
@@ -253,6 +263,7 @@ class LagMonitor:
             yield from group.sample(self._histories, self._find_stored(group), own, now_s)
             yield from group.sample_members(self._image(), now_s)
             doubtful += group.find_doubtful(own, now_s)
+            yield  # A group whose topics were all deleted has not yielded yet.
 
     def _judge(self, shards: dict[int, GroupShard], groups: list[SampledGroup]) -> Iterator[None]:
         thresholds = self._thresholds()
