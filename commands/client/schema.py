@@ -23,6 +23,7 @@ from commands.schemas.options import add_type, number
 from commands.schemas.subjects import (
     check,
     check_locally,
+    is_stored_normalized,
     live_versions,
     parse_versions,
     prefix_errors,
@@ -207,8 +208,9 @@ def _run_register(options: argparse.Namespace) -> int:
             registrar = ImportRegistrar(registry, options.imports, subject, definition.references or ())
             definition = registrar.register_imports(options.file, definition, normalize=options.normalize)
         before = live_versions(registry, subject)
-        schema_id = register(registry, subject, definition, options.file, normalize=options.normalize)
-        found = registry.look_up(subject, definition, normalize=options.normalize)
+        normalize = options.normalize or is_stored_normalized(registry, subject, definition, options.file)
+        schema_id = register(registry, subject, definition, options.file, normalize=normalize)
+        found = registry.look_up(subject, definition, normalize=normalize)
     version = None if found is None else found.version
     row = {"subject": subject, "version": version, "id": schema_id, "type": definition.schema_type}
     result = "unchanged" if version in before else "registered"

@@ -2,6 +2,9 @@
 
 A schema needs no change if it equals any existing version of its subject.
 
+Protobuf schemas are registered in normalized form. Serializers look a schema up by its descriptor, which spells the
+names of types in full, and so equals the text of a .proto file only after both are normalized.
+
 A file may refer to several versions of one subject. These versions are registered from oldest to newest, because the
 last one registered becomes the latest version, which producers use.
 """
@@ -15,11 +18,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from client.errors import ClientError
-from client.schemas.registry import Definition, Reference, Registry
+from client.schemas.registry import PROTOBUF, Definition, Reference, Registry
 from commands.cluster_file.changes import UNDOES_DELETION, Change, Plan, is_temporary
 from commands.cluster_file.declarations import Subject
 from commands.cluster_file.history import schema_digest
-from commands.schemas.subjects import check, check_locally, live_versions, parse_versions, register
+from commands.schemas.subjects import check, check_locally, live_versions, look_up_either_form, parse_versions, register
 from common.read_ahead import read_ahead
 from schemas import InvalidSchemaError, Schema, levels, parse
 
@@ -48,7 +51,7 @@ class SubjectPlanner:
         self._first_levels: dict[str, str] = {}
         """The compatibility levels that the plan must set before it registers any schema, by subject."""
         # Cached, so that one plan makes each registry request only once.
-        self._find = cache(registry.look_up)
+        self._find = cache(partial(look_up_either_form, registry))
         self._versions_of = cache(partial(live_versions, registry))
         self._level_of = cache(registry.level)
         self._mode_of = cache(registry.mode)
@@ -146,7 +149,7 @@ class SubjectPlanner:
         if (version := self._planned[_identity(subject)].version) is not None:
             return version
         definition = _with_references(subject, {name: self._look_up(each) for name, each in subject.references.items()})
-        found = None if definition is None else self._registry.look_up(subject.name, definition)
+        found = None if definition is None else look_up_either_form(self._registry, subject.name, definition)
         return None if found is None else found.version
 
     def _resolve(self, subject: Subject) -> _Planned:
@@ -228,9 +231,11 @@ class SubjectPlanner:
         versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}
         definition, key = _with_references(subject, versions), _identity(subject)
         assert definition is not None
-        register(self._registry, subject.name, definition, subject.place)
+        normalize = definition.schema_type == PROTOBUF
+        register(self._registry, subject.name, definition, subject.place, normalize=normalize)
         if key in self._referenced:
-            found = self._registry.look_up(subject.name, definition) or self._registry.version(subject.name)
+            found = look_up_either_form(self._registry, subject.name, definition)
+            found = found or self._registry.version(subject.name)
             self._planned[key] = self._planned[key]._replace(version=found.version)
 
 

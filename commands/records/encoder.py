@@ -20,7 +20,7 @@ from client.schemas.wire import Headers, Source
 from commands.arguments import usage_error
 from commands.schemas.files import read_schema
 from commands.schemas.locator import open_registry
-from commands.schemas.subjects import prefix_errors, register, version_of
+from commands.schemas.subjects import look_up_either_form, prefix_errors, register, version_of
 from commands.terminal.rows import warn
 from common.escaping import escape
 from schemas.branches import find_changed_branch, find_unions
@@ -33,6 +33,10 @@ class PartEncoder(NamedTuple):
     serde: Serde
     target: Target
     part: str
+
+    @property
+    def language(self) -> str:
+        return self.serde.registry.schema(self.target.schema_id, self.target.subject).schema_type
 
     def value_type(self) -> FieldType:
         """Returns the type of the values that this encoder's schema accepts.
@@ -156,7 +160,7 @@ def _encoder(
 def _register_schema(registry: Registry, subject: str, file: str, options: argparse.Namespace) -> tuple[int, str]:
     definition = read_schema(file, options.type)
     with prefix_errors(file):
-        known = registry.look_up(subject, definition)  # A lookup needs no write permission.
+        known = look_up_either_form(registry, subject, definition)  # A lookup needs no write permission.
     if known is not None:
         return known.id, known.subject
     schema_id = register(registry, subject, definition, file)

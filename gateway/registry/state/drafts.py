@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -98,6 +99,13 @@ class Draft:
             rule_set=merge_layers(config.default_rule_set, rule_set, config.override_rule_set),
         )
 
+    def find(self, with_deleted: bool) -> Version | None:
+        """Returns the stored version that a lookup of this schema finds."""
+        for version in (self.version, self.inheriting()):
+            for found in self.same(version, with_deleted):
+                return found
+        return None
+
     def same(self, version: Version, with_deleted: bool = False) -> Iterator[Version]:
         """Yields the subject's stored versions that are equivalent to `version`, exact matches first."""
         state = self._state
@@ -179,9 +187,13 @@ def look_up(
         if request.is_empty or state.latest(each, with_deleted) is None:
             continue
         draft = lenient_draft(state, each, request, normalizes)
-        for version in (draft.version, draft.inheriting()):
-            for found in draft.same(version, with_deleted):
-                return found
+        if found := draft.find(with_deleted):
+            return found
+        if draft.version.language == "PROTOBUF" and not normalizes:
+            # `barnabas apply` stores the normalized form, and a client that sends the file's text must still find it.
+            with suppress(ApiError):
+                if found := lenient_draft(state, each, request, normalizes=True).find(with_deleted):
+                    return found
     raise missing(state, subject, with_deleted, no_schema())
 
 

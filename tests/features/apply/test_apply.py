@@ -9,11 +9,13 @@ import yaml
 from barnabas.testing import Broker
 from client.acls import Entry, Pattern, create_acls
 from client.connection import Connection
+from client.schemas.registry import Definition, Registry
 from client.topics import NewTopic, create_topics
 from client.users import describe_passwords
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.plan import Applier
 from protocol.acls import Operation, PatternType, Permission, ResourceType
+from schemas import parse
 from tests.features.apply.support import WITH_ACLS, Target, generate, rows
 from tests.support.kafka_commands import Commands
 
@@ -203,6 +205,27 @@ topics:
     assert target.apply(text)[:2] == (0, ""), "an earlier version counts as unchanged"
     broker.reset()
     assert (target.apply(exported).code, target.export()) == (0, exported)
+
+
+@pytest.mark.extended
+def test_a_protobuf_schema_is_found_by_its_descriptor_and_by_its_text(target, broker):
+    target = Target(broker.bootstrap_servers, target.folder, broker.schema_registry_url)
+    text = """syntax = "proto3"; import "google/protobuf/timestamp.proto";
+        message Payment { google.protobuf.Timestamp at = 2; int64 cents = 1; }"""
+    (target.folder / "payment.proto").write_text(text)
+    written = Definition(text, schema_type="PROTOBUF")
+    descriptor = Definition(parse("PROTOBUF", text).formatted("serialized"), schema_type="PROTOBUF")
+    file = "topics: {new: {value-schema: payment.proto}, old: {value-schema: payment.proto}}"
+    with Registry(broker.schema_registry_url) as registry:
+        registry.register("old-value", written)
+        assert target.apply(file).code == 0
+        assert target.apply(file)[:2] == (0, "")
+        assert registry.look_up("new-value", descriptor, normalize=True).version == 1
+        for subject in "new-value", "old-value":
+            assert registry.look_up(subject, written).version == 1
+            again = f"schema register {subject} {target.folder}/payment.proto"
+            assert "unchanged" in target.commands.run(f"{again} --schema-registry {broker.schema_registry_url}").out
+            assert registry.versions(subject) == [1]
 
 
 def test_export_leaves_out_an_acl_that_would_come_back_wider(target):
