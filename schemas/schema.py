@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple, Self
 
@@ -24,6 +24,8 @@ type References = Sequence[tuple[str, Schema]]
 
 The same name may occur twice, because a registration request may repeat it.
 """
+type FieldReader = Callable[[bytes, int], dict[str, Any] | None]
+"""Decodes some fields of the value that begins at a position. Returns None for a value that needs `Schema.decode`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +141,13 @@ class Schema(ABC):
         Passing that text to `encode_json` encodes the same value again.
         """
         return json_values.dump(self.decode(data, avro_json=avro_json))
+
+    def field_reader(self, names: Collection[str]) -> FieldReader | None:
+        """Returns a fast way to get the fields `names` of what `decode` returns, or None if this schema has none.
+
+        Creating it costs as much as decoding hundreds of values. It returns no value with NaN or infinity.
+        """
+        return None
 
     @abstractmethod
     def value_type(self, message: str | None = None) -> FieldType:

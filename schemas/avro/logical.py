@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 from schemas.avro.binary import Input, long_bytes, read_bytes, read_long
@@ -69,7 +69,7 @@ def text_reader(type_: Type, avro_json: bool) -> Callable[[Any], str | None] | N
     if avro_json:
         return _padded_if_numeric if name == "decimal" and type_.kind == "bytes" else None
     if name == "decimal":
-        return partial(_decimal_text, type_.properties.get("scale", 0)) if _is_short(type_) else None
+        return partial(decimal_text, type_.properties.get("scale", 0)) if _is_short(type_) else None
     if name == "big-decimal":
         return _big_decimal_text
     if name == "uuid" and type_.kind == "fixed":
@@ -121,10 +121,15 @@ def _time_reader(name: str) -> Callable[[int], str | None]:
         seconds, fraction = divmod(raw, per_second)
         if seconds not in allowed:
             return None
-        moment = _EPOCH + timedelta(0, seconds)
-        return layout % ((moment.time() if is_of_day else moment).isoformat(), fraction)
+        text = _seconds_text(seconds)
+        return layout % (text.partition("T")[2] if is_of_day else text, fraction)
 
     return read
+
+
+@lru_cache(maxsize=1024)  # Neighbouring records often share their second.
+def _seconds_text(seconds: int) -> str:
+    return (_EPOCH + timedelta(0, seconds)).isoformat()
 
 
 def _time_number(name: str, digits: int, value: Any) -> Any:
@@ -134,12 +139,14 @@ def _time_number(name: str, digits: int, value: Any) -> Any:
     found = _FRACTION.search(value)
     fraction, whole = (found[1].rstrip("0"), value[: found.start()] + value[found.end() :]) if found else ("", value)
     try:
-        if len(fraction) > digits or "." in whole or "," in whole:
+        if "." in whole or "," in whole:
             raise ValueError
         is_of_day = name.startswith("time-")
         moment = datetime.combine(_EPOCH, time.fromisoformat(whole)) if is_of_day else datetime.fromisoformat(whole)
     except ValueError:
         raise MismatchError(f"is not a {name} in the form of ISO 8601", value) from None
+    if len(fraction) > digits:
+        raise MismatchError(f"has {len(fraction)} digits after the second, but a {name} holds only {digits}", value)
     if name.startswith("timestamp-") != (moment.tzinfo is not None):
         cause = f"has a time zone, unlike a {name}" if moment.tzinfo else "has no time zone: add Z or an offset"
         raise MismatchError(cause, value)
@@ -155,7 +162,7 @@ def _is_short(decimal: Type) -> bool:
     return bool(max(decimal.properties["precision"], decimal.size) <= MAX_DIGITS)
 
 
-def _decimal_text(scale: int, raw: bytes) -> str | None:
+def decimal_text(scale: int, raw: bytes) -> str | None:
     if not 0 < len(raw) <= MAX_DIGITS:
         return None
     unscaled = int.from_bytes(raw, signed=True)
@@ -220,7 +227,7 @@ class _DecimalParser:
             return self._bytes_of(number, text)
         if _NUMERIC.fullmatch(text):
             raise MismatchError(
-                f"may be digits, or the bytes of {_decimal_text(self._scale, raw)}: write the number without quotes",
+                f"may be digits, or the bytes of {decimal_text(self._scale, raw)}: write the number without quotes",
                 text,
             )
         return raw

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import cached_property
 from typing import Any, Self
 
 from schemas import json_text
 from schemas.avro import compatibility
+from schemas.avro.compiler import compile_reader
 from schemas.avro.conflicts import Conflicts
 from schemas.avro.decoder import Decoder
 from schemas.avro.encoder import Encoder, Form
@@ -15,7 +17,7 @@ from schemas.avro.parser import Parser, check_same
 from schemas.avro.printer import print_schema
 from schemas.avro.types import Type
 from schemas.field_types import FieldType
-from schemas.schema import Incompatibility, References, Schema, Sides
+from schemas.schema import FieldReader, Incompatibility, References, Schema, Sides
 
 
 class AvroSchema(Schema):
@@ -45,6 +47,9 @@ class AvroSchema(Schema):
 
     def value_type(self, message: str | None = None) -> FieldType:
         return field_type(self._root)
+
+    def field_reader(self, names: Collection[str]) -> FieldReader | None:
+        return None if self._conflicts.names else compile_reader(self._root, set(names), self._encoders[False])
 
     def find_conflict(self) -> str | None:
         return next(iter(self._conflicts.names), None)
