@@ -21,6 +21,7 @@ def _compressed(codec: str, command: str) -> BinaryFormat:
     return BinaryFormat(f"compressed with {codec}", f"Pipe it through `{command}`")
 
 
+PARQUET_SIGNATURE: Final = b"PAR1\x15"
 _UNPACK: Final = "Unpack it first"
 # A signature includes enough bytes that no ordinary text begins with it.
 _SIGNATURES: Final = {
@@ -33,9 +34,7 @@ _SIGNATURES: Final = {
     b"7z\xbc\xaf": BinaryFormat("a 7-Zip archive", _UNPACK),
     b"Rar!\x1a\x07": BinaryFormat("a RAR archive", _UNPACK),
     b"\xd0\xcf\x11\xe0": BinaryFormat("an Excel workbook or a Word document", "Save the sheet as CSV"),
-    b"PAR1\x15": BinaryFormat(
-        "a Parquet file", """Pipe the JSON of `barnabas sql "from 'FILE.parquet'"` to `barnabas produce -f jsonl`"""
-    ),
+    PARQUET_SIGNATURE: BinaryFormat("a Parquet file", "`barnabas produce TOPIC --file FILE.parquet` loads its rows"),
     b"Obj\x01": BinaryFormat("an Avro data file", "Pipe it through `avro-tools tojson -`"),
     b"ARROW1\0\0": BinaryFormat("an Arrow file", "Export its rows as CSV or JSON"),
     b"SQLite format 3\0": BinaryFormat("an SQLite database", "Export a table with `sqlite3 -json`"),

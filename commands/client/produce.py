@@ -6,8 +6,8 @@ import argparse
 import os
 import stat
 import sys
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
@@ -21,11 +21,13 @@ from commands.connecting.librdkafka import translate_properties
 from commands.records.delivery_report import COLUMNS, DeliveryReport
 from commands.records.expiry_check import ExpiryCheck
 from commands.records.file_options import add_input, check_file_options
-from commands.records.json_input import is_json, value_records, whole_records
+from commands.records.json_input import is_json, value_records, whole_records, with_times
 from commands.records.options import (
     CSV,
     JSON,
     JSON_VALUES,
+    PARQUET,
+    TABLE_FORMATS,
     add_client,
     has_chosen_partitioner,
     merge_properties,
@@ -48,12 +50,12 @@ from commands.records.topic_settings import TopicSettings
 from commands.records.writer import Writer
 from commands.result_rule import add_force
 from commands.schemas.options import add_encoding, wants_encoding
-from commands.terminal.progress import progress
+from commands.terminal.progress import progress, record_count
 from commands.terminal.rows import show, warn
 from commands.terminal.stdio import writing_output
 from common.escaping import escape
 from common.exits import OK, SIGNALLED
-from common.file_signatures import SIGNATURE_BYTES_MAX
+from common.file_signatures import PARQUET_SIGNATURE, SIGNATURE_BYTES_MAX
 from common.quantities import INT_MAX, LONG_MAX, is_whole_number, pluralize
 from protocol.errors import ErrorCode
 
@@ -61,11 +63,13 @@ if TYPE_CHECKING:
     from commands.records.encoder import RecordEncoder
 
 CHECKED_FIRST: Final = 1000
-"""How many CSV or JSON records are converted before the first one is produced. This catches most input errors before
-anything is written.
+"""How many CSV, JSON or Parquet records are converted before the first one is produced. This catches most input errors
+before anything is written.
 """
 DELIVERY_MS: Final = 60_000
 """How long a record may wait for its partition's leader."""
+LINGER_MS: Final = 100
+"""How long records from a file or a pipe wait for their batch to fill. The end of the input sends them at once."""
 ACKS: Final = ("all", "1", "0")
 CODECS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
 ANY: Final = "any"
@@ -82,7 +86,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         type=_readable_format,
         metavar="FORMAT",
         help="csv with a header row; jsonl, for JSON values in lines or in an array; json, as `consume` prints it; "
-        r"or such as '%%k %%v\n'; without it, each line is a value",
+        r"parquet, which --file detects; or such as '%%k %%v\n'; without it, each line is a value",
     )
     form.add_argument("-K", "--key-separator", metavar="TEXT", type=_separator, help="each line is KEY, TEXT and VALUE")
     parser.add_argument("-k", "--key", type=os.fsencode, help="the key of records without a key")
@@ -108,8 +112,10 @@ def add(parser: argparse.ArgumentParser) -> None:
 
 
 def produce(options: argparse.Namespace) -> int:
+    if options.format is None and options.key_separator is None and _is_parquet_file(options.file):
+        options.format = PARQUET
     check_file_options(options)
-    if options.topic is None and options.format in (None, CSV, JSON_VALUES):
+    if options.topic is None and options.format in (None, *TABLE_FORMATS):
         usage_error(options, "the following arguments are required: TOPIC")
     if options.values and (options.file or options.format or options.key_separator):
         usage_error(options, "--file, --format and --key-separator are for input, and a VALUE replaces it")
@@ -118,6 +124,8 @@ def produce(options: argparse.Namespace) -> int:
         "delivery.timeout.ms": str(DELIVERY_MS),
         "max.request.size": str(REQUEST_BYTES_MAX),
     }
+    if options.file or not (options.values or sys.stdin.isatty()):
+        defaults["linger.ms"] = str(LINGER_MS)
     told = {"acks": options.acks, "compression.type": options.compression}
     settings = translate_properties("producer", merge_properties("producer", options, defaults, told))
     source = None if options.values else _source(options.file)
@@ -186,6 +194,7 @@ class Destinations:
         is_default = settings["partitioner"] == "murmur2_random" and not has_chosen_partitioner(options)
         self._checks = RecordChecks(client, options, has_default_partitioner=is_default)
         self._is_batch_size_chosen = "batch.size" in settings
+        self._has_time_column = options.time_column is not None
         self._expiry = expiry
         self._limits = SizeLimits(topic_settings, is_compressed=settings.get("compression.type", "none") != "none")
         self._partitions: dict[str, int] = {}
@@ -214,6 +223,8 @@ class Destinations:
         if not topic:
             raise ClientError("it has no topic: specify one, as in `barnabas produce TOPIC`")
         self._partitions[topic] = self._count(topic)
+        if self._has_time_column:
+            self._expiry.require_create_time(topic)
         if not self._is_batch_size_chosen:
             self._writer.limit_batches(self._limits.choose_batch_bytes(topic))
         return self._partitions[topic]
@@ -241,9 +252,8 @@ def _write(
     report: DeliveryReport,
 ) -> None:
     """Writes records until the input ends or a write fails."""
-    size, polled_at = _size(source), 0
-    # A terminal or a pipe has no size, and so gets no progress bar.
-    with nullcontext(lambda _: None) if size is None else progress("producing", size) as tell:
+    polled_at = 0
+    with _showing_progress(source) as tell:
         try:
             for number, record in enumerate(records, 1):
                 try:
@@ -257,7 +267,7 @@ def _write(
                 elif source.count != polled_at or writer.window.is_full:
                     # Once for each read, which is a typed line or a chunk of a file.
                     polled_at = source.count
-                    tell(source.count)
+                    tell(source.count, number)
                     writer.poll(0)
                     writer.wait_for_room(lambda: source.signal)
                 if report.failed:
@@ -265,6 +275,19 @@ def _write(
         except TruncatedInputError:
             if source is None or source.signal is None:
                 raise
+
+
+@contextmanager
+def _showing_progress(source: StoppableInput | None) -> Iterator[Callable[[int, int], None]]:
+    """Yields a function to call with the bytes and the records that have been read. A pipe has no size for a bar."""
+    if source is None or os.isatty(source.descriptor):
+        yield lambda size, count: None
+    elif (total := _size(source)) is None:
+        with record_count("producing") as tell_count:
+            yield lambda size, count: tell_count(count)
+    else:
+        with progress("producing", total) as tell_size:
+            yield lambda size, count: tell_size(size)
 
 
 def _records(options: argparse.Namespace, source: StoppableInput | None) -> Iterator[ProducerRecord]:
@@ -279,7 +302,7 @@ def _records(options: argparse.Namespace, source: StoppableInput | None) -> Iter
     if has_defaults or options.tombstones or options.new_timestamps:
         found = _apply_defaults(found, options)
     encoded = found if encoder is None else encoder.encoded(found)
-    if options.format in (CSV, JSON_VALUES) and _size(source) is not None:
+    if options.format in TABLE_FORMATS and _size(source) is not None:
         return chain(list(islice(encoded, CHECKED_FIRST)), encoded)
     return encoded
 
@@ -289,6 +312,9 @@ def _read_records(
 ) -> Iterator[ProducerRecord]:
     if source is None:
         yield from (ProducerRecord(os.fsencode(value)) for value in options.values)
+        return
+    if options.format == PARQUET:
+        yield from _read_parquet(options, source, encoder)
         return
     if isinstance(options.format, tuple):
         if has_short_delimiter(options.format):
@@ -309,9 +335,36 @@ def _read_records(
     elif options.format == JSON:
         yield from whole_records(lines_of(text))
     elif options.format == JSON_VALUES:
-        yield from value_records(lines_of(text), options.key_column)
+        values = value_records(lines_of(text), options.key_column)
+        yield from values if options.time_column is None else with_times(values, options)
     else:
         yield from _read_lines(options, text, encoder)
+
+
+def _read_parquet(
+    options: argparse.Namespace, source: StoppableInput, encoder: RecordEncoder | None
+) -> Iterator[ProducerRecord]:
+    from commands.client.sql import require_duckdb
+
+    if _size(source) is None:
+        raise ClientError("Parquet cannot be read from a pipe, because its index is at the end. Use --file")
+    require_duckdb("Reading Parquet")
+    from commands.sql.parquet_input import parquet_records
+
+    key, value = (encoder.key, encoder.value) if encoder else (None, None)
+    return parquet_records(source, options, key, value)
+
+
+def _is_parquet_file(file: str | None) -> bool:
+    if file is None:
+        return False
+    if file.lower().endswith(".parquet"):
+        return True
+    with suppress(OSError):  # `_source` reports it.
+        if stat.S_ISREG(os.stat(file).st_mode):  # Reading from a named pipe would take its first bytes away.
+            with open(file, "rb") as opened:
+                return os.pread(opened.fileno(), len(PARQUET_SIGNATURE), 0) == PARQUET_SIGNATURE
+    return False
 
 
 def _read_lines(options: argparse.Namespace, text: Source, encoder: RecordEncoder | None) -> Iterator[ProducerRecord]:
@@ -378,7 +431,7 @@ def _size(source: StoppableInput | None) -> int | None:
 
 
 def _readable_format(text: str) -> tuple[Part, ...] | str:
-    found = JSON_VALUES if text == JSON_VALUES else record_format(text)
+    found = text if text in TABLE_FORMATS else record_format(text)
     if isinstance(found, tuple):
         try:
             check_scannable(found)

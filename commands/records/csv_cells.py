@@ -61,7 +61,7 @@ _CLOCK: Final = re.compile(
 )
 _RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _RFC_3339_TIME: Final = re.compile(r"\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
-_PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
+PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
 """The Unix times of the years 1980 to 2199, in seconds. A timestamp outside this range probably has the wrong unit."""
 
 
@@ -190,7 +190,7 @@ class CellParser:
                 return text
             return _with_fraction(clock.isoformat(), 8, fraction)
         if kind is not Kind.DATE and type_.scale and text.isascii() and text.isdigit() and len(text) != 8:
-            if len(text) > 20 or int(text) // 10**type_.scale not in _PLAUSIBLE_S:
+            if len(text) > 20 or int(text) // 10**type_.scale not in PLAUSIBLE_S:
                 raise CellError("is a number in an unclear unit: write a time such as 2026-01-31T12:00:00Z")
             seconds, rest = divmod(int(text), 10**type_.scale)
             moment, fraction = datetime.fromtimestamp(seconds, UTC), str(rest).zfill(type_.scale)

@@ -10,14 +10,13 @@
 from __future__ import annotations
 
 import argparse
-import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from admin.records import ProducerRecord
 from client.errors import ClientError
-from client.name_matching import did_you_mean
+from commands.records.column_fields import TEXT, Column, match_columns
 from commands.records.csv_cells import (
     NULL_MARKERS,
     OMITTED,
@@ -29,22 +28,12 @@ from commands.records.csv_cells import (
 )
 from commands.records.csv_output import KEY, VALUE
 from commands.records.csv_table import LOOK_AHEAD_ROWS, CsvTable, Row
+from commands.records.record_times import parse_record_time
 from commands.terminal.rows import warn
 from schemas import InvalidValueError, json_values
 from schemas.field_types import FieldType, Kind
 
-_TEXT: Final = FieldType(Kind.STRING)
 _TEXT_MARKERS: Final = frozenset(NULL_MARKERS) - {"null"}
-
-
-class _Column(NamedTuple):
-    place: int
-    name: str
-    path: tuple[str, ...]
-    """The path of the JSON field that this CSV column fills, such as `("address", "city")`. Empty if the column holds a
-    record's whole key or value.
-    """
-    type: FieldType
 
 
 class CsvReader:
@@ -83,19 +72,12 @@ class CsvReader:
             date_order=options.date_order,
             zone=options.time_zone,
         )
-        key_name = options.key_column or (KEY if KEY in table.names else None)
-        for name in (key_name, *(options.ignore_column or ())) if table.names else ():
-            if name is not None and name not in table.names:
-                raise ClientError(f"The header has no column {name!r}{did_you_mean(name, table.names)}")
-        self._key = (
-            _Column(table.names.index(key_name), key_name, (), key or _TEXT) if key_name in table.names else None
-        )
-        names = ["" if name in (options.ignore_column or ()) else name for name in table.names]
-        self._columns = list(_value_columns(names, key_name, value))
+        self._key, self._time, self._columns = match_columns(table.names, options, key, value)
         self._places = {each.name: each.place for each in self._columns if each.path}
         self._whole = next((each for each in self._columns if not each.path), None)
         self._nested = [each for each in self._columns if len(each.path) > 1]
-        self._places_without_key = [each.place for each in self._columns if each.name != key_name]
+        identifying = {each.place for each in (self._key, self._time) if each}
+        self._places_without_key = [each.place for each in self._columns if each.place not in identifying]
         self._unnoted = list(self._columns) if value is None else []
         self._text_columns = [] if self._nulls else [each for each in self._columns if takes_any_text(each.type)]
 
@@ -107,7 +89,8 @@ class CsvReader:
             self._row = row
             if self._text_columns and not _TEXT_MARKERS.isdisjoint(row.cells):
                 self._note_null_marker()
-            yield ProducerRecord(self._value(), self._record_key(), line=row.line)
+            timestamp = None if self._time is None else self._parse_time(self._time)
+            yield ProducerRecord(self._value(), self._record_key(), timestamp=timestamp, line=row.line)
             if self._unnoted and row.line < LOOK_AHEAD_ROWS:
                 self._note_regional_cells()
 
@@ -138,13 +121,13 @@ class CsvReader:
                 return self._whole_value(column)
         return json_values.dump(value)
 
-    def _whole_value(self, column: _Column) -> bytes | None:
+    def _whole_value(self, column: Column) -> bytes | None:
         if self._value_type is None:
             return None if column.place in self._null_places else self._row.cells[column.place].encode()
         value = self._parse_whole(column)
         return json_values.dump(None if value is OMITTED else value)
 
-    def _parse_whole(self, column: _Column) -> Any:
+    def _parse_whole(self, column: Column) -> Any:
         """Parses a cell that holds an entire key or value, rather than one field of it.
 
         `barnabas consume` writes JSON in the key and value columns. For example, it writes the string abc as `"abc"`.
@@ -157,7 +140,7 @@ class CsvReader:
                 return json_values.load(cell.encode())
         return self._parse(column)
 
-    def _put(self, target: dict[str, Any], column: _Column, filled: set[tuple[str, ...]]) -> None:
+    def _put(self, target: dict[str, Any], column: Column, filled: set[tuple[str, ...]]) -> None:
         for size, step in enumerate(column.path[:-1], 1):
             outer = self._value_type and self._value_type.at(column.path[:size])
             if column.path[:size] not in filled and outer and (outer.is_nullable or not outer.is_required):
@@ -168,17 +151,29 @@ class CsvReader:
         if (value := self._parse(column)) is not OMITTED:
             target[column.path[-1]] = value
 
-    def _parse(self, column: _Column) -> Any:
+    def _parse(self, column: Column) -> Any:
         cell = self._row.cells[column.place]
         try:
             if column.place in self._null_places:
-                return None if column.type is _TEXT else null_of(column.type)
+                return None if column.type is TEXT else null_of(column.type)
             return self._parser.parse(cell, column.type)
         except CellError as error:
-            raise ClientError(f"Line {self._row.line}, column {column.name!r}: {cell[:100]!r} {error}") from None
+            raise self._describe(column, error) from None
+
+    def _parse_time(self, column: Column) -> int:
+        try:
+            return parse_record_time(self._row.cells[column.place], self._parser)
+        except CellError as error:
+            raise self._describe(column, error) from None
+
+    def _describe(self, column: Column, error: CellError) -> ClientError:
+        cell = self._row.cells[column.place]
+        return ClientError(f"Line {self._row.line}, column {column.name!r}: {cell[:100]!r} {error}")
 
     def _later_cells(self, kinds: frozenset[Kind]) -> Iterator[str]:
         places = [each.place for each in self._columns if each.type.kind in kinds]
+        if self._time is not None and Kind.TIMESTAMP in kinds:
+            places.append(self._time.place)
         rows = (self._row, *self._table.look_ahead())
         return (row.cells[place] for row in rows for place in places if place < len(row.cells))
 
@@ -196,54 +191,3 @@ class CsvReader:
             self._unnoted.remove(column)
             text = f"Column {column.name!r} has {self._row.cells[column.place]!r}, which is written as that text"
             warn(f"{text}. Only a schema converts numbers and dates")
-
-
-def _value_columns(names: list[str], key_name: str | None, value: FieldType | None) -> Iterator[_Column]:
-    taken: dict[tuple[str, ...], str] = {}
-    for place, name in enumerate(names):
-        if not name or name == KEY:
-            continue
-        found = ((), value or _TEXT) if name == VALUE else ((name,), _TEXT) if value is None else _field(name, value)
-        if found is None and name != key_name:
-            assert value is not None
-            if value.kind is not Kind.RECORD:
-                raise ClientError(f"The schema is not a record, so the header must name the value's column {VALUE}")
-            raise ClientError(
-                f"The schema has no field for column {name!r}{did_you_mean(name, list(value.members))}\n"
-                "--ignore-column leaves out a column, and --skip-lines a title above the header."
-            )
-        if found is not None:
-            path = found[0]
-            for other, other_name in taken.items() if value is not None else ():
-                if path and other and other[: len(path)] == path[: len(other)]:
-                    raise ClientError(f"The columns {other_name!r} and {name!r} are for the same field")
-            taken[path] = name
-            yield _Column(place, name, *found)
-
-
-def _field(name: str, type_: FieldType) -> tuple[tuple[str, ...], FieldType] | None:
-    """Finds the schema field that matches a column name such as `price`, `Unit Price` or `address.city`.
-
-    Returns the field's path and type, or None if no field matches.
-    """
-    if type_.kind in (Kind.MAP, Kind.ANY):
-        return (name,), type_.at([name]) or type_
-    if type_.kind is not Kind.RECORD:
-        return None
-    if (found := _member(name, type_)) is not None:
-        return (found,), type_.members[found]
-    first, has_dot, rest = name.partition(".")
-    outer = _member(first, type_) if has_dot else None
-    inner = None if outer is None else _field(rest, type_.members[outer])
-    return None if outer is None or inner is None else ((outer, *inner[0]), inner[1])
-
-
-def _member(name: str, record: FieldType) -> str | None:
-    if name in record.members:
-        return name
-    similar = [each for each in record.members if _folded(each) == _folded(name)]
-    return similar[0] if len(similar) == 1 else None
-
-
-def _folded(name: str) -> str:
-    return re.sub(r"[\s_-]", "", name).casefold()

@@ -55,6 +55,14 @@ class ExpiryCheck:
             else:
                 warn(text)
 
+    def require_create_time(self, topic: str) -> None:
+        """Applies the result rule if the topic would replace the timestamps that the user has asked for."""
+        if self._settings.get(topic).get("message.timestamp.type") == "LogAppendTime":
+            self._rule.reject(
+                f"{topic} has message.timestamp.type=LogAppendTime, so the broker replaces the times of --time-column",
+                remedy="Set it to CreateTime",
+            )
+
     def reject_expired(self, partitions: Collection[TopicPartition]) -> None:
         """Applies the result rule to the partitions in which all written records have expired."""
         if unprotected := set(partitions) - self._find_with_newer_record(partitions):

@@ -1,4 +1,4 @@
-"""The options of `produce` and `consume` that describe a CSV or JSON file."""
+"""The options of `produce` and `consume` that describe a CSV, JSON or Parquet file."""
 
 from __future__ import annotations
 
@@ -9,16 +9,13 @@ from typing import Final
 
 from commands.arguments import usage_error
 from commands.records.formulas import add_escape_option
-from commands.records.options import CSV, JSON_VALUES
+from commands.records.options import CSV, PARQUET, TABLE_FORMATS
 
 _ONLY_FOR_CSV: Final = (
     "delimiter",
     "columns",
-    "ignore_column",
     "skip_lines",
     "decimal_mark",
-    "date_order",
-    "time_zone",
     "has_header",
     "null",
     "keep_crlf",
@@ -27,8 +24,11 @@ _ONLY_FOR_CSV: Final = (
 
 
 def add_input(parser: argparse.ArgumentParser) -> None:
-    group = parser.add_argument_group("CSV and JSON files")
+    group = parser.add_argument_group("CSV, JSON and Parquet files")
     group.add_argument("--key-column", metavar="NAME", help="the column, or the field of jsonl, that is the key")
+    group.add_argument(
+        "--time-column", metavar="NAME", help="the column, or the field of jsonl, that is the record's time"
+    )
     group.add_argument(
         "--charset", type=_charset, metavar="NAME", help="such as windows-1252; UTF-8 and UTF-16 are detected"
     )
@@ -72,12 +72,21 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 
 def check_file_options(options: argparse.Namespace) -> None:
     """Rejects a command-line option for CSV or JSON files if it has no effect with the chosen --format."""
-    for name in _ONLY_FOR_CSV if options.format != CSV else ():
-        if getattr(options, name, None) is not None:
-            usage_error(options, f"--{name.replace('_', '-')} needs `-f csv`")
-    if getattr(options, "key_column", None) is not None and options.format not in (CSV, JSON_VALUES):
-        usage_error(options, "--key-column needs `-f csv` or `-f jsonl`")
-    if getattr(options, "charset", None) is not None and (options.values or isinstance(options.format, tuple)):
+
+    def require(is_met: bool, what: str, *names: str) -> None:
+        for name in names:
+            if not is_met and getattr(options, name, None) is not None:
+                usage_error(options, f"--{name.replace('_', '-')} needs {what}")
+
+    form, has_time_column = options.format, getattr(options, "time_column", None) is not None
+    require(form == CSV, "`-f csv`", *_ONLY_FOR_CSV)
+    require(form in (CSV, PARQUET), "`-f csv` or a Parquet file", "ignore_column")
+    require(form in TABLE_FORMATS, "`-f csv`, `-f jsonl` or a Parquet file", "key_column", "time_column")
+    has_times = form in (CSV, PARQUET) or has_time_column
+    require(has_times, "`-f csv`, a Parquet file or --time-column", "date_order", "time_zone")
+    if has_time_column and options.new_timestamps:
+        usage_error(options, "--time-column and --new-timestamps exclude each other")
+    if getattr(options, "charset", None) is not None and (options.values or form == PARQUET or isinstance(form, tuple)):
         usage_error(options, "--charset is for lines, csv and JSON in a file or a pipe")
 
 

@@ -4,6 +4,7 @@ values.
 
 from __future__ import annotations
 
+import argparse
 import re
 from collections.abc import Iterable, Iterator
 from itertools import chain
@@ -103,6 +104,22 @@ def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[Pro
     return _value_records(JsonValues(lines), key_field)
 
 
+def with_times(records: Iterable[ProducerRecord], options: argparse.Namespace) -> Iterator[ProducerRecord]:
+    """Gives each record the time in its value's field `options.time_column`. Raises ClientError."""
+    from commands.records.csv_cells import CellError, CellParser
+    from commands.records.record_times import parse_record_time
+
+    name = options.time_column
+    parser = CellParser(lambda _: (), ",", date_order=options.date_order, zone=options.time_zone)
+    for record in records:
+        text = (_read_field(record.value or b"", name, record.line or 0, "time") or b"").decode()
+        try:
+            timestamp = parse_record_time(text, parser)
+        except CellError as error:
+            raise ClientError(f"Line {record.line}, field {name!r}: {text[:100]!r} {error}") from None
+        yield msgspec.structs.replace(record, timestamp=timestamp)
+
+
 def whole_records(lines: Iterable[bytes]) -> Iterator[ProducerRecord]:
     """Parses records in the JSON format that `consume` prints. Raises ClientError for malformed input.
 
@@ -134,14 +151,16 @@ def _value_records(texts: Iterable[tuple[int, bytes]], key_field: str | None) ->
             raise ClientError(f"Line {number}: {str(error).rstrip('.')}{advice}") from None
         except RecursionError:
             raise ClientError(f"Line {number}: the value is nested too deeply") from None
-        yield ProducerRecord(value, None if key_field is None else _key_of(value, key_field, number), line=number)
+        key = None if key_field is None else _read_field(value, key_field, number, "key")
+        yield ProducerRecord(value, key, line=number)
 
 
-def _key_of(value: bytes, key_field: str, number: int) -> bytes | None:
-    if (raw := _fields_of(value).get(key_field)) is None:
-        raise ClientError(f"Line {number}: the value has no field {key_field!r} for the key")
-    key = bytes(raw)
-    return None if key == b"null" else msgspec.json.decode(key).encode() if key[:1] == b'"' else key
+def _read_field(value: bytes, name: str, number: int, purpose: str) -> bytes | None:
+    """Returns the JSON of a field, a string without its quotes, or None for null."""
+    if (raw := _fields_of(value).get(name)) is None:
+        raise ClientError(f"Line {number}: the value has no field {name!r} for the {purpose}")
+    text = bytes(raw)
+    return None if text == b"null" else msgspec.json.decode(text).encode() if text[:1] == b'"' else text
 
 
 def _fields_of(text: bytes) -> dict[str, Any]:

@@ -18,6 +18,9 @@ JSON: Final = "json"
 CSV: Final = "csv"
 JSON_VALUES: Final = "jsonl"
 """The name of a `produce` input format. In this format, each JSON value becomes one record's value."""
+PARQUET: Final = "parquet"
+TABLE_FORMATS: Final = (CSV, JSON_VALUES, PARQUET)
+"""The input formats of `produce` that have only values, with named columns or fields."""
 
 
 def add_client(parser: argparse.ArgumentParser, kind: str) -> None:

@@ -23,7 +23,7 @@ class StoppableInput:
         self.signal: int | None = None
         """The signal that ended the input."""
         self.count = 0
-        """The number of bytes read."""
+        """The number of bytes read. A reader that uses `descriptor` itself keeps it up to date."""
         self.descriptor = descriptor
         self._read = bytearray()
         self._is_at_end = False

@@ -1,6 +1,8 @@
 """`barnabas sql`: DuckDB answers one SELECT about topics as they are now. Only this package imports DuckDB.
 
 Start with `query.py`, which runs the query. `topics.py` and `files.py` load the rows.
+`projection.py` decodes only the fields that the query uses.
+`parquet_input.py` is the part of `produce` that needs DuckDB.
 
 These modules decide the type of a column:
 

@@ -77,7 +77,11 @@ _IS_NAN: Final = "(json_type(j) = 'DOUBLE' and x = 'NaN')"
 
 
 class ColumnPlanner:
-    def __init__(self, table: str, origin: Origin, counter: FieldCounter, usage: Usage, options: TypeOptions) -> None:
+    def __init__(
+        self, table: str, origin: Origin, counter: FieldCounter, usage: Usage, options: TypeOptions, *, has_json: bool
+    ) -> None:
+        """`has_json` says that some values were stored as JSON, whose fractions may have more digits than a DOUBLE."""
+        self._has_json = has_json
         self._table, self._origin, self._counter, self._usage, self._options = table, origin, counter, usage, options
         self._variables = 0
         self._usual: dict[FieldPath, str] = {}
@@ -207,7 +211,7 @@ class ColumnPlanner:
 
     @cached_property
     def _may_have_long_fractions(self) -> bool:
-        return bool(self._counter.count_rows(scalar_types.MAY_HAVE_LONG_FRACTION))
+        return self._has_json and bool(self._counter.count_rows(scalar_types.MAY_HAVE_LONG_FRACTION))
 
     def _plan_string(self, shape: Shape, path: FieldPath) -> Column:
         types, is_used = shape.string_types, self._is_used(*path.names)

@@ -23,6 +23,7 @@ from commands.arguments import client_of
 from commands.records.formulas import FormulaGuard
 from commands.records.open_transactions import TransactionWait
 from commands.schemas.locator import has_registry, named_url, registry_of
+from commands.sql.as_of import AsOf
 from commands.sql.columns import TypeOptions
 from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
@@ -32,7 +33,7 @@ from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
 from commands.sql.losses import describe_losses
 from commands.sql.output import FORMATS, print_result, write_result
 from commands.sql.scan import find_ranges, scan
-from commands.sql.store import CHUNK_ROWS, Workspace
+from commands.sql.store import CHUNK_ROWS, DUCKDB_SETTINGS, Workspace
 from commands.sql.syntax import Bounds, Node, Query, quote
 from commands.sql.table import Context, Table
 from commands.sql.text_order import describe_text_orders
@@ -46,12 +47,6 @@ from common.quantities import parse_size
 from common.temporary_folder import problem_with_temporary_folder
 from protocol.internal_topics import is_hidden_from
 
-_SETTINGS: Final = (
-    "autoinstall_known_extensions",
-    "autoload_known_extensions",
-    "python_enable_replacements",
-    "enable_external_file_cache",
-)
 _DESCRIBE_WAIT_S: Final = 2.0
 _THREAD_BYTES: Final = 128_000_000
 """The memory that each of DuckDB's threads should have."""
@@ -69,7 +64,7 @@ def run_query(options: argparse.Namespace) -> int:
     with (
         tempfile.TemporaryDirectory() as directory,
         cleanup_on_interrupt(lambda: shutil.rmtree(directory)),
-        duckdb.connect(config={**dict.fromkeys(_SETTINGS, False), "temp_directory": directory}) as db,
+        duckdb.connect(config={**DUCKDB_SETTINGS, "temp_directory": directory}) as db,
     ):
         loader = _Loader(Workspace(db, Path(directory), _limit_memory(db, options.memory)), options)
         try:
@@ -105,6 +100,7 @@ class _Loader:
         self._decoder = LenientDecoder(lambda: Serde(registry_of(self._options)))
         self._tables: list[Table] = []
         self._warnings: list[str] = []
+        self._missing_records: list[Problem] = []
         self.topics: list[str] = []
 
     @property
@@ -145,6 +141,7 @@ class _Loader:
         db, tables = self._db, self._tables
         parquet_files = {each["table_name"] for each in query.tables if is_parquet_file(each["table_name"])}
         return [
+            *self._missing_records,
             *(Problem(each, is_certain=True) for each in describe_losses(db, query, tables)),
             *describe_text_orders(db, query, tables, parquet_files, types.types),
             *describe_hidden_matches(db, query, tables),
@@ -159,7 +156,7 @@ class _Loader:
             self._tables.append(table)
             self._warn(name, warnings)
         other_files = set(filter(is_read_by_duckdb, names - files))
-        if names - files - other_files or query.lists_tables:
+        if query.find_outside_names() - files - other_files or query.lists_tables:
             with client_of(self._options) as client:
                 self._load_topics(client, context, query, files | other_files)
         try:
@@ -220,6 +217,11 @@ class _Loader:
         if has_latest:
             # A record at any other partition or offset may supersede one that matches.
             bounds = Bounds(low={**Bounds().low, "_time": bounds.low["_time"]})
+        as_of = None if self._options.as_of is None else AsOf(self._options.as_of)
+        if as_of:
+            # A search by time would pass over the offsets that compaction has removed.
+            bounds.low["_time"] = 0
+            bounds.high["_time"] = min(bounds.high["_time"], self._options.as_of)
         table = TopicTable(context, topic, self._decoder, has_latest=has_latest)
         self._tables.append(table)
         ranges, next_check = find_ranges(client, topic, bounds), 1
@@ -232,17 +234,25 @@ class _Loader:
             starts = [(each.partition, offsets.start) for each, offsets in ranges.blocked.items()]
             return not query.ends_before(starts, table.publish)
 
+        on_part = as_of.note_gaps if as_of else lambda _: None
         with (
             progress(f"Reading {topic}", ranges.count_offsets()) as on_progress,
-            closing(scan(client, ranges, wait, on_progress, needs_blocked)) as batches,
+            closing(scan(client, ranges, wait, on_progress, needs_blocked, on_part)) as batches,
         ):
             for records in batches:
-                table.add(records)
+                table.add(as_of.select(records) if as_of else records)
                 if query.has_plain_limit and table.count >= next_check:
                     next_check = 4 * table.count
                     table.publish()
                     if context.types.used == context.types.types.keys() and query.has_enough_rows():
                         break
+        if as_of:
+            if as_of.later_sample and not table.count:
+                table.add_columns_of(as_of.later_sample)
+            problems = as_of.find_problems(client, topic, ranges.log_starts)
+            self._missing_records += (each._replace(text=f"{topic}: {each.text}") for each in problems)
+        if not (table.count or table.shape.fields) and has_registry(self._options, client):
+            table.add_columns_of_subject()
         table.publish()
         table.add_registry_losses(
             is_named=named_url(self._options) is not None, has_registry=lambda: has_registry(self._options, client)

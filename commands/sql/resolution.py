@@ -97,6 +97,27 @@ class Resolution:
             found |= {label: self._branch(each) for label, each in newest.items() if label not in known}
         return found
 
+    def list_used_fields(self) -> set[str]:
+        """Returns the writer's names of the fields that the query uses, if this is a record's whole value."""
+        uses = self.usage.query.uses
+        return {each.written_name for each in self._fields if each.written_name and uses([each.name])}
+
+    def keeps_finite_values(self) -> bool:
+        """Whether `convert` changes nothing that the query uses, and warns of nothing.
+
+        This holds for values without NaN or infinity. The type must not be recursive.
+        """
+        if self.convert in (unchanged, unquote):
+            return True
+        if self.convert in (self._array, self._map):
+            return self.members[ELEMENT].keeps_finite_values()
+        if self.convert != self._record or self._alias_warnings:
+            return False
+        used = [each for each in self._fields if self.path or self.usage.query.uses([each.name])]
+        if {each.name for each in used} != ({*self._writer.members} if self.path else self.list_used_fields()):
+            return False
+        return all(each.name == each.written_name and each.resolution.keeps_finite_values() for each in used)
+
     def _branch(self, branch: History) -> Branch:
         usage, names = self.usage, []
         resolve = partial(self._resolve, branch, is_branch=True)

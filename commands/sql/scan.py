@@ -12,7 +12,7 @@ from admin.columns import FetchedRecords
 from client.client import Client
 from client.errors import ClientError
 from client.offsets import leaders, offsets_at, offsets_since
-from client.range_reader import RangeReader, damage_error
+from client.range_reader import RangePart, RangeReader, damage_error
 from client.reader import FetchConfig
 from commands.records.open_transactions import ALL_TIMES, TransactionWait
 from commands.sql.syntax import Bounds
@@ -35,6 +35,7 @@ class Ranges(NamedTuple):
     """The further offsets that the query needs, and that lie at or behind the first record of an open transaction."""
     times: range
     """The timestamps of the records that can affect the result."""
+    log_starts: dict[TopicPartition, int]
 
     def count_offsets(self) -> int:
         return sum(map(len, (*self.offsets.values(), *self.blocked.values())))
@@ -60,7 +61,7 @@ def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
             blocked[each] = rest
     # In `latest`, a record with an earlier time can supersede one that matches.
     times = range(ALL_TIMES.start, high["_time"] + 1)
-    return Ranges({each: offsets for each, offsets in ranges.items() if offsets}, blocked, times)
+    return Ranges({each: offsets for each, offsets in ranges.items() if offsets}, blocked, times, first)
 
 
 def scan(
@@ -69,24 +70,28 @@ def scan(
     wait: TransactionWait,
     on_progress: Callable[[float], None],
     needs_blocked: Callable[[], bool],
+    on_part: Callable[[RangePart], None],
 ) -> Generator[FetchedRecords]:
     """Yields the committed records in the offset ranges.
 
     Raises ClientError if a range cannot be read completely, because the query's result would be wrong. The wait for
     open transactions comes last, so that a query whose LIMIT is reached earlier does not wait. It is left out
-    unless `needs_blocked` returns True once the other records have been yielded.
+    unless `needs_blocked` returns True once the other records have been yielded. `on_part` sees each fetched part.
     """
-    yield from _read(client, ranges.offsets, on_progress)
+    yield from _read(client, ranges.offsets, on_progress, on_part)
     if not (ranges.blocked and needs_blocked()):
         return
     ends = wait.find_ends(ranges.blocked)
     rest = {each: range(offsets.start, ends[each]) for each, offsets in ranges.blocked.items()}
     before = sum(map(len, ranges.offsets.values()))
-    yield from _read(client, rest, lambda done: on_progress(before + done))
+    yield from _read(client, rest, lambda done: on_progress(before + done), on_part)
 
 
 def _read(
-    client: Client, ranges: dict[TopicPartition, range], on_progress: Callable[[float], None]
+    client: Client,
+    ranges: dict[TopicPartition, range],
+    on_progress: Callable[[float], None],
+    on_part: Callable[[RangePart], None],
 ) -> Generator[FetchedRecords]:
     done = 0
     with RangeReader(client, FetchConfig(max_wait_ms=20, is_committed=True), STALL_S) as reader:
@@ -95,6 +100,7 @@ def _read(
             if part.missing is not None:
                 raise ClientError(f"Records of {partition} were deleted while they were read. Run the query again")
             try:
+                on_part(part)
                 for batch in part.batches():
                     records = FetchedRecords.of(partition, batch)
                     if batch.magic < 2 or batch.base_offset < start or batch.last_offset >= end:

@@ -19,6 +19,12 @@ import nanoarrow
 from admin.columns import Data
 from commands.sql.syntax import quote
 
+DUCKDB_SETTINGS: Final[dict[str, Any]] = {
+    "autoinstall_known_extensions": False,
+    "autoload_known_extensions": False,
+    "python_enable_replacements": False,
+    "enable_external_file_cache": False,
+}
 CHUNK_ROWS: Final = 120_000
 CHUNK_BYTES_MAX: Final = 16 << 20
 _CHUNKS_IN_MEMORY: Final = 64

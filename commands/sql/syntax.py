@@ -114,6 +114,11 @@ class Query:
         """Whether the query has the same result each time that it runs."""
         return not any(each.get("sample") or calls(each, _VOLATILE) for each in self.nodes)
 
+    def find_outside_names(self) -> set[str]:
+        """Returns the names of the tables that the query reads, and does not define itself with WITH."""
+        defined = {id(each) for node in self.nodes for each in _find_uses_of_ctes(node)}
+        return {each["table_name"] for each in self.tables if id(each) not in defined}
+
     def find_uses(self, table: str) -> list[Node]:
         return [each for each in self.tables if each["table_name"].lower() == table.lower()]
 
@@ -259,6 +264,18 @@ class Query:
     def unparse(self, node: Node) -> str:
         tree = json.dumps({"error": False, "statements": [{"node": node}]})
         return str(self._db.execute("select json_deserialize_sql(?)", [tree]).fetchall()[0][0])
+
+
+def _find_uses_of_ctes(select: Node) -> Iterator[Node]:
+    """Yields the table references that mean an entry of the node's WITH clause. An entry sees only the earlier ones."""
+    entries = select.get("cte_map", {}).get("map", [])
+    body = [value for key, value in select.items() if key != "cte_map"]
+    for index, entry in enumerate(entries):
+        is_recursive = any(each.get("cte_name") == entry["key"] for each in walk(entry))
+        for each in walk([entries[index + (not is_recursive) :], body]):
+            is_plain_table = each.get("type") == "BASE_TABLE" and not each["schema_name"]
+            if is_plain_table and each["table_name"].lower() == entry["key"].lower():
+                yield each
 
 
 def _split_conjunction(condition: Node | None) -> Iterator[Node]:

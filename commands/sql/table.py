@@ -50,6 +50,7 @@ class Table:
         self.store = RowStore(context.workspace, [*(meta or ["_value"]), *hidden])
         self._check = shapes.compile_check(self.shape)
         self._misses = 0
+        self._has_json = False
         self.text_columns = [name for name in meta if name in ("_key", "_value", "_headers")]
         self.text_fields: list[TextField] = []
         self.hints: list[str] = []
@@ -65,9 +66,11 @@ class Table:
         If so, the caller need not pass them to `inspect`.
         """
         try:
-            return all(map(self._check, values))  # type: ignore[arg-type]  # None raises TypeError.
+            fits = all(map(self._check, values))  # type: ignore[arg-type]  # None raises TypeError.
         except ValueError, TypeError, RecursionError:
             return False
+        self._has_json |= fits
+        return fits
 
     def inspect(self, value: Data) -> bool:
         """Adds the fields and types of one JSON value to the table's `shape`. Returns whether the value is a JSON
@@ -75,6 +78,7 @@ class Table:
         """
         if value is None:
             return False
+        self._has_json = True
         try:
             return bool(self._check(value))
         except ValueError, RecursionError:
@@ -97,7 +101,8 @@ class Table:
         """Creates or updates the table's views, so that the query sees the values added so far."""
         db, source = self._context.workspace.db, self.store.flush()
         counter = FieldCounter(db, source)
-        planner = ColumnPlanner(self.name, self._origin, counter, self._context.usage, self._context.types)
+        usage, types = self._context.usage, self._context.types
+        planner = ColumnPlanner(self.name, self._origin, counter, usage, types, has_json=self._has_json)
         fields = planner.plan(self.shape, META if self._meta else ())
         self._warnings, self.losses, self._source = planner.warnings, planner.losses, source
         self.text_fields, self.hints = planner.text_fields, planner.hints

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from contextlib import suppress
+from typing import Any, Final
 
 import duckdb
 import msgspec
@@ -15,17 +16,22 @@ from client.errors import ClientError
 from client.schemas.decoder import LenientDecoder
 from client.schemas.errors import SchemaLookupError, SerializationError, UnknownSchemaError
 from client.schemas.serde import Decoded
-from client.schemas.wire import Headers, SchemaId, Source, schema_header
+from client.schemas.wire import HEAD_BYTES, Headers, SchemaId, Source, schema_header
 from commands.sql import shapes
 from commands.sql.columns import Origin
+from commands.sql.connect_columns import ENVELOPE_FIELDS, ConnectColumns
 from commands.sql.fields import FieldCounter, Loss
 from commands.sql.history import History
+from commands.sql.projection import Projection, Row, find_projection
 from commands.sql.resolution import Resolution
 from commands.sql.syntax import quote
 from commands.sql.table import META, Context, Table
 from commands.sql.usage import FieldUsage
 from commands.sql.versions import SchemaVersions
 from common.quantities import pluralize
+
+PROJECT_AFTER: Final = 100
+"""How many values of a schema are decoded whole, before it pays to compile a reader for the query's fields."""
 
 
 class TopicTable(Table):
@@ -44,6 +50,10 @@ class TopicTable(Table):
         the schema does not declare all types, as with an untyped map. The missing types must then be inferred from the
         records.
         """
+        self._projections: dict[bytes, Projection | None] = {}
+        """The fast way to read a value, by the value's first bytes, which are its schema's id."""
+        self._decoded_counts: Counter[bytes] = Counter()
+        self._connect = ConnectColumns(self.shape, context.usage)
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._failed_lookups: set[str] = set()
@@ -67,24 +77,62 @@ class TopicTable(Table):
             "_headers": lambda: list(map(_headers_json, headers)),
         }
         columns = {name: getters[name]() for name in self._meta}
-        columns["key_lookup_failed"] = columns["value_lookup_failed"] = [False] * len(values)
+        columns["key_lookup_failed"] = [False] * len(values)
         if "_key" in columns:
             keys = columns["_key"]
-            decoded, columns["key_lookup_failed"] = self._decode_all(keys, headers, "key")
+            found = [self._decode(key, each, "key") for key, each in zip(keys, headers, strict=True)]
+            decoded = [key for key, _ in found]
+            columns["key_lookup_failed"] = [has_failed for _, has_failed in found]
             columns["_key"] = [key if each is None else each.json for key, each in zip(keys, decoded, strict=True)]
             self._has_decoded_keys |= any(decoded)
         if self._has_latest:
             columns["key_bytes"] = records.keys()
-        has_schema_header = any(headers) and any(schema_header("value", each) for each in headers)
-        if not has_schema_header and self.all_fit(values):
-            columns |= {"is_object": [True] * len(values), "resolved": [None] * len(values)}
-        else:
-            decoded, columns["value_lookup_failed"] = self._decode_all(values, headers, "value")
-            rows = [self._read_value(*each) for each in zip(values, decoded, strict=True)]
-            columns |= {name: [row[at] for row in rows] for at, name in enumerate(("_value", "is_object", "resolved"))}
         self._partitions.add(records.partition.partition)
-        self.store.add(columns)
+        self.store.add(columns | self._read_values(values, headers))
         self.count += len(values)
+
+    def add_columns_of(self, records: FetchedRecords) -> None:
+        """Gives the table the columns that these records have, but not their rows."""
+        self._read_values(records.values(), records.headers())
+
+    def add_columns_of_subject(self) -> None:
+        """Gives the table the columns of the latest schema of its values, if the registry has one."""
+        with suppress(ClientError):
+            latest = self._decoder.serde.registry.version(self._sources["value"].subject)
+            schema = self._decoder.serde.registry.schema(latest.id, latest.subject)
+            self._resolve(Decoded(b"", latest.id, schema.schema_type))
+
+    def _read_values(self, values: list[Data], headers: Sequence[Headers]) -> dict[str, list[Any]]:
+        """Returns the stored columns that depend on the records' values."""
+        has_schema_header = any(headers) and any(schema_header("value", each) is not None for each in headers)
+        count = len(values)
+        lookup_failed = [False] * count
+        columns: dict[str, list[Any]] = {"value_lookup_failed": lookup_failed}
+        if not has_schema_header and self.all_fit(values):
+            columns |= {"_value": values, "is_object": [True] * count, "resolved": [None] * count}
+        else:
+            rows: list[Row] = []
+            projections = {} if has_schema_header else self._projections
+            for value in values:
+                project = projections.get(value[:HEAD_BYTES]) if value else None
+                row = project(value) if project and value else None
+                if row is None:
+                    decoded, lookup_failed[len(rows)] = self._decode(value, headers[len(rows)], "value")
+                    row = self._read_value(value, decoded)
+                    if value and decoded and not has_schema_header:
+                        self._add_projection(value[:HEAD_BYTES], decoded)
+                rows.append(row)
+            columns |= {name: [row[at] for row in rows] for at, name in enumerate(("_value", "is_object", "resolved"))}
+        if ENVELOPE_FIELDS.issubset(self.shape.fields or ()):
+            pairs = zip(columns["_value"], columns["resolved"], strict=True)
+            columns["resolved"] = [resolved or self._connect.resolve(text or b"") for text, resolved in pairs]
+        return columns
+
+    def _add_projection(self, head: bytes, decoded: Decoded) -> None:
+        self._decoded_counts[head] += 1
+        if self._decoded_counts[head] == PROJECT_AFTER:
+            schema = self._decoder.serde.registry.schema(decoded.schema_id, self._sources["value"].subject)
+            self._projections[head] = find_projection(schema, self._resolve(decoded)[0], self._context.usage)
 
     def add_registry_losses(self, *, is_named: bool, has_registry: Callable[[], bool]) -> None:
         """Adds the losses that an unavailable or wrong registry causes. Call it after the last `publish`.
@@ -159,12 +207,8 @@ class TopicTable(Table):
         repeated = f"select 1 from latest.{quote(self.name)} group by _key having count(*) > 1"
         return int(self._context.workspace.db.execute(f"select count(*) from ({repeated})").fetchall()[0][0])
 
-    def _read_value(self, value: Data, decoded: Decoded | None) -> tuple[Data, bool, Data]:
-        """Adds the fields of a record's value to the table's shape.
-
-        Returns three things: the value as text, whether that text is a JSON object, and the value converted to the
-        newest schema version. The third item is None if the conversion changes nothing.
-        """
+    def _read_value(self, value: Data, decoded: Decoded | None) -> Row:
+        """Adds the fields of a record's value to the table's shape, and returns what is stored of the value."""
         if decoded is None:
             return value, self.inspect(value), None
         resolution, is_open = self._resolve(decoded)
@@ -193,25 +237,21 @@ class TopicTable(Table):
             self._resolutions[key] = resolution, shapes.add_schema(self.shape, resolution, usage)
         return self._resolutions[key]
 
-    def _decode_all(
-        self, column: list[Data], headers: Sequence[Headers], part: str
-    ) -> tuple[list[Decoded | None], list[bool]]:
-        """Decodes keys or values by their schemas, and returns two lists with an item for each.
+    def _decode(self, data: Data, headers: Headers, part: str) -> tuple[Decoded | None, bool]:
+        """Decodes a key or value by its schema. Returns the result, and whether the registry was unavailable.
 
-        The first has None for data that has no schema, or cannot be decoded. The second is True where the registry was
-        unavailable.
+        The result is None for data that has no schema, or cannot be decoded.
         """
-        decode, source = self._decoder.decode, self._sources[part]
-        found = [decode(data, source, each) for data, each in zip(column, headers, strict=True)]
-        for error in (each for each in found if isinstance(each, SerializationError)):
-            if isinstance(error, SchemaLookupError):
-                self._failed_lookups.add(part)
-            elif isinstance(error, UnknownSchemaError) and part == "value":
-                self._unknown_values += 1
-            cause = f": {error}"
-            self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
-        decoded = [None if isinstance(each, SerializationError) else each for each in found]
-        return decoded, [isinstance(each, SchemaLookupError) for each in found]
+        found = self._decoder.decode(data, self._sources[part], headers)
+        if not isinstance(found, SerializationError):
+            return found, False
+        if isinstance(found, SchemaLookupError):
+            self._failed_lookups.add(part)
+        elif isinstance(found, UnknownSchemaError) and part == "value":
+            self._unknown_values += 1
+        cause = f": {found}"
+        self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
+        return None, isinstance(found, SchemaLookupError)
 
 
 def _loss_of_lookups(part: str) -> Loss:

@@ -78,7 +78,7 @@ class Sql:
 def addresses(tmp_path_factory):
     (port,) = free_ports(1)
     # Tests choose old timestamps, and retention would delete their records.
-    properties = {"gateway.registry.port": str(port), "log.retention.ms": "-1"}
+    properties = {"gateway.registry.port": str(port), "log.retention.ms": "-1", "log.cleaner.backoff.ms": "500"}
     with running_node(tmp_path_factory.mktemp("node"), properties) as node:
         yield node.bootstrap, f"http://127.0.0.1:{port}"
 

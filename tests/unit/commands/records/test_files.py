@@ -350,7 +350,7 @@ def test_csv_output_names_what_would_not_be_read_back(pairs, change, capsys):
         (bz2.compress(b"a"), "compressed with bzip2.*bunzip2"),
         (lzma.compress(b"a"), "compressed with xz.*unxz"),
         (b"PK\x03\x04\n", "a ZIP archive.*save the sheet as CSV"),
-        (b"PAR1\x15\x00\n", "a Parquet file.*barnabas sql"),
+        (b"PAR1\x15\x00\n", "a Parquet file.*--file FILE.parquet"),
         (b"%PDF-1.7\n", "a PDF document.*-f %v"),
     ],
     ids=["gzip", "bzip2", "xz", "zip", "Parquet", "PDF"],
