@@ -1,6 +1,7 @@
 """Extracts the payload from Kafka Connect, Debezium and CloudEvents envelopes, for the list of records. Pure.
 
-The payload is cut out of the record's bytes and not encoded again, so numbers keep all their digits.
+The payload is cut out of the record's bytes and not encoded again, so numbers keep all their digits. The exception
+is Connect's JSON whose schema has decimals, dates or times, which are converted to readable text.
 """
 
 from __future__ import annotations
@@ -11,6 +12,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from gateway.console.records.json_paths import NOT_JSON
+from schemas import json_values
+from schemas.connect import read_envelope
 
 _OPERATIONS: Final = {"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "m": "message"}
 _ROWS: Final = {"d": "before", "t": "source", "m": "message"}
@@ -52,8 +55,25 @@ def _unwrap_connect(content: Content) -> tuple[Content, Mapping[str, msgspec.Raw
     fields = _read_object(content.data)
     if not _is_connect(fields):
         return content, fields
-    payload = bytes(fields["payload"])
+    payload = convert_payload(content.data) or bytes(fields["payload"])
     return Content(payload, (*content.path, "payload"), content.label), _read_object(payload)
+
+
+def convert_payload(data: bytes | None) -> bytes | None:
+    """Returns the payload of Connect's JSON with readable decimals, dates and times, or None if it has none of them."""
+    envelope = read_envelope(data) if data else None
+    if envelope is None or not envelope.schema.has_logical_types:
+        return None
+    payload, fits = envelope.schema.try_convert(envelope.read_payload())
+    return json_values.dump(payload) if fits and payload is not None else None
+
+
+def with_converted_payload(data: bytes | None) -> bytes | None:
+    """Returns Connect's JSON with the result of `convert_payload` as its payload. Other data is returned as it is."""
+    payload = convert_payload(data)
+    if data is None or payload is None:
+        return data
+    return msgspec.json.encode({**_read_object(data), "payload": msgspec.Raw(payload)})
 
 
 def read_event_type(headers: Iterable[tuple[str, bytes | None]]) -> str:

@@ -10,7 +10,7 @@ import msgspec
 from admin.json_escapes import readable_json
 from common.escaping import escape
 from gateway.console.records.decoding import Json
-from gateway.console.records.envelopes import read_event_type, unwrap
+from gateway.console.records.envelopes import read_event_type, unwrap, with_converted_payload
 from gateway.console.records.formatting import Formatted
 from gateway.console.records.json_paths import Path, text_at
 from protocol.records.record import Record
@@ -67,7 +67,8 @@ class Preview(NamedTuple):
 
 
 def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
-    cells = [text_at(record.value, path) for path in columns]
+    readable = with_converted_payload(record.value) if columns else None
+    cells = [text_at(readable, path) for path in columns]
     value = _show_content(record.value)
     event_type = read_event_type(record.headers)
     label = f"{event_type} {value.label.removeprefix(event_type).strip()}".strip() or value.path

@@ -9,6 +9,7 @@ import pytest
 from gateway.console.markup import foldable
 from gateway.console.records.shown import row_of, shown
 from protocol.records.record import Record
+from tests.support.connect_json import CONVERTED, PAYLOAD, ROW, envelope
 
 SCHEMA = {"type": "struct", "fields": [{"type": "string", "field": "name"}] * 50}
 OLD, NEW = {"id": 1, "name": "Ada"}, {"id": 1, "name": "Grace"}
@@ -57,6 +58,21 @@ def test_numbers_keep_their_digits_and_headers_name_a_binary_cloud_event():
     assert (row.value.label, row.value.text) == ("order.paid", "[1.10,123456789012345678901234]")
     deletion = Record(0, 0, None, json.dumps(change("d", before=OLD)).encode(), headers)
     assert row_of(0, deletion).value.label == "order.paid delete"
+
+
+def test_connects_decimals_dates_and_times_are_converted_in_the_row_and_its_columns():
+    columns = [("payload", name) for name in CONVERTED]
+    row = row_of(0, Record(0, 0, None, envelope(ROW, PAYLOAD)), columns)
+    assert json.loads(row.value.text) == CONVERTED
+    assert [each.text for each in row.cells[:2]] == ["7", "19.99"]
+
+
+@pytest.mark.parametrize(
+    ("schema", "payload"),
+    [(ROW, {"price": "?"}), (ROW, {"day": "x"}), (ROW, {"other": 1}), (ROW, [1]), (ROW | {"fields": 5}, {"day": 1})],
+)
+def test_a_payload_that_contradicts_its_schema_is_shown_as_stored(schema, payload):
+    assert row_of(0, Record(0, 0, None, envelope(schema, payload))).value.text == json.dumps(payload)
 
 
 def test_folding_adds_no_text():
