@@ -6,8 +6,9 @@
     python -m bench.commands --records --topics 500 5000            only the commands for many topics and groups
 
 The goals, for a million records: `produce` of lines takes at most 1.5 times the CPU time of the Python loop, and of
-JSON or CSV at most 3 times. `consume` as CSV takes at most 3 times that of JSON. Ten times the topics and groups take
-at most twelve times as long.
+JSON or CSV at most 3 times. `consume` as CSV takes at most 3 times that of JSON. Loading Parquet takes at most as long
+as the same rows from CSV. `sql` over all fields of Avro records takes at most the CPU time of the fastavro loop, and
+`count(*)` at most half. Ten times the topics and groups take at most twelve times as long.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+import duckdb
+
 FIELDS: Final = {"id": "long", "city": "string", "total": "double", "note": "string"}
 NOTE: Final = "an ordinary order of ordinary things"
 
@@ -20,6 +22,8 @@ def write_records(folder: Path, count: int) -> None:
     rows = [f"{n},city{n % 97},{n % 1000 / 4},{NOTE}" for n in range(count)]
     values = ['{{"id": {}, "city": "{}", "total": {}, "note": "{}"}}'.format(*row.split(",")) for row in rows]
     _write(folder / "table.csv", [",".join(FIELDS), *rows])
+    with duckdb.connect() as db:
+        db.read_csv(str(folder / "table.csv")).write_parquet(str(folder / "table.parquet"))
     _write(folder / "lines", values)
     _write(folder / "tenth", values[: count // 10])
     _write(folder / "keyed", (f"key{n}:{value}" for n, value in enumerate(values)))

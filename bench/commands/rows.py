@@ -37,6 +37,10 @@ def _consume(words: str, expected: str, needs: str = "produce lines") -> Row:
     return Row(f"barnabas consume -e {words}", expected, needs, "consume json")
 
 
+def _query_avro(columns: str, expected: str) -> Row:
+    return Row(f"barnabas sql 'select {columns} from avro'", expected, "produce Avro", "fastavro loop")
+
+
 RECORD_ROWS: Final = {
     "Python loop": Row(f"python -c '{LOOP}' < lines", "^0 left"),
     "kcat -P": Row(f"{_KCAT} -P -t kcat < lines", r"\A\Z", reference="Python loop"),
@@ -46,6 +50,7 @@ RECORD_ROWS: Final = {
     "produce json": _produce("json -f json < exported"),
     "produce jsonl": _produce("jsonl -f jsonl < lines"),
     "produce csv": _produce("csv -f csv < table.csv"),
+    "produce Parquet": _produce("parquet --file table.parquet")._replace(reference="produce csv"),
     "produce Avro": _produce("avro --schema order.avsc < lines"),
     "consume json": Row("barnabas consume -e orders", '"offset":{last},', "produce lines"),
     "kcat -C": Row(f"{_KCAT} -C -e -q -t orders", '"id": {last},', "produce lines", "consume json"),
@@ -54,6 +59,9 @@ RECORD_ROWS: Final = {
     "consume csv": _consume("orders -f csv", "^{last},city"),
     "consume Avro": _consume("avro --decode", '"id":{last},', "produce Avro"),
     "sql": Row("barnabas sql 'select max(id), sum(total) from orders'", "{last}", "produce lines", "consume json"),
+    "fastavro loop": Row("python -m bench.commands.avro_loop avro order.avsc", "^{count} records", "produce Avro"),
+    "sql Avro, all fields": _query_avro("max(id), max(city), sum(total), max(note)", "{last},"),
+    "sql Avro, count": _query_avro("count(*)", ":{count}}}"),
     "REST write (a tenth)": Row(f"{_REST} write rest tenth", "^{tenth} records"),
     "REST read (a tenth)": Row(f"{_REST} read rest tenth", "^{tenth} records", "REST write (a tenth)"),
 }
