@@ -59,8 +59,10 @@ def test_results_equal_those_of_decoding_everything(sql, monkeypatch):
 
 
 def test_an_empty_topic_has_the_columns_of_its_schema(sql):
-    sql.fill_with_schemas("unused", "AVRO", [(json.dumps({"type": "record", "name": "Order", "fields": NEW}), [])])
-    assert sql.rows("select sum(total), count(customer.city) from unused") == [[None, 0]]
+    sql.fill_with_schemas(
+        "no_orders_yet", "AVRO", [(json.dumps({"type": "record", "name": "Order", "fields": NEW}), [])]
+    )
+    assert sql.rows("select sum(total), count(customer.city) from no_orders_yet") == [[None, 0]]
 
 
 def test_a_query_with_only_its_own_tables_needs_no_broker(sql, tmp_path, monkeypatch):

@@ -240,7 +240,7 @@ def test_blocks_with_their_size_are_read() -> None:
         ("bytes", "€", "U+20AC, which stands for no byte"),
         ("float", 1e300, "too large for a float"),
         (MONEY, "1.234", "does not fit a decimal of 5 digits with 2 after the point"),
-        (logical("long", "timestamp-millis"), "1970-01-01T00:00:00.0001Z", "is not a timestamp-millis"),
+        (logical("long", "timestamp-millis"), "1970-01-01T00:00:00.0001Z", "has 4 digits after the second"),
     ],
 )
 def test_values_that_do_not_fit(node: Any, value: Any, sentence: str) -> None:
