@@ -13,10 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from admin.records import ProducerRecord
 from admin.stored_records import (
-    LARGE,
-    OtherPartitioner,
     all_name_schemas,
-    find_other_partitioner,
     needs_schema,
     read_sample,
     records_with,
@@ -26,6 +23,7 @@ from client.errors import ClientError
 from client.schemas.decoder import LenientDecoder
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError, SerializationError, UnknownSchemaError
 from client.schemas.wire import HEADERS, MAGIC, Source, names_schema, schema_header, schema_id_in
+from commands.records.partitioner_check import PartitionerCheck
 from commands.records.template import Field, Item
 from commands.schemas.locator import NAME_IT, may_have_registry, named_url, registry_of
 from commands.schemas.options import wants_encoding, wants_key_encoding, wants_value_encoding
@@ -72,12 +70,8 @@ class RecordChecks:
         self._checks_values = not (wants_value_encoding(options) or _has_explicit_bytes(options, Item.VALUE))
         self._checked_keys: set[str] = set()
         self._checked_values: set[str] = set()
-        self._checked_partitions: set[str] = set()
-        self._confirmed: set[str] = set()
-        """The topics of which a large sample has been read."""
-        self._partitioners: dict[str, OtherPartitioner | None] = {}
-        self._affects = lru_cache(1024)(OtherPartitioner.affects)  # Hashing each record in Python would be slow.
         self._sample = lru_cache(2)(partial(read_sample, client))
+        self._partitioner = PartitionerCheck(client, options.result_rule, self._sample)
         self._decoder = LenientDecoder(self._open_serde)
         self._outage: RegistryUnavailableError | None = None
         """The error from an earlier request that found the schema registry unavailable.
@@ -90,38 +84,14 @@ class RecordChecks:
         if record.key is not None:
             if self._checks_keys and topic not in self._checked_keys:
                 self._check_key(Source(topic, "key"), record)
-            if self._checks_partitions and record.partition is None and topic not in self._checked_partitions:
-                self._check_partition(topic, partition_count, record.key, is_tombstone=record.value is None)
+            if self._checks_partitions and record.partition is None and topic not in self._partitioner.checked:
+                self._partitioner.check(topic, partition_count, record.key, is_tombstone=record.value is None)
         value = record.value
         if self._checks_values and topic not in self._checked_values and value is not None:
             is_plain = value[:1] != MAGIC and schema_header("value", record.headers) is None
             if is_plain:
                 self._checked_values.add(topic)
                 self._check_plain(Source(topic, "value"), value, None)
-
-    def _check_partition(self, topic: str, count: int, key: bytes, *, is_tombstone: bool) -> None:
-        if topic not in self._partitioners:
-            self._partitioners[topic] = find_other_partitioner(self._sample(topic), count) if count > 1 else None
-        if (found := self._partitioners[topic]) is not None:
-            if not self._affects(found, key):
-                return
-            if not found.is_certain and topic not in self._confirmed:
-                found = self._partitioners[topic] = self._confirm(topic, found)
-            if not (found.is_likely or is_tombstone):
-                return
-            text = (
-                f"the keys of {topic} {'are' if found.is_certain else 'seem to be'} in the partitions that librdkafka "
-                "chooses. In another partition, a key's records are out of order, and its tombstone deletes nothing. "
-                "To choose the same, add -X partitioner=consistent_random"
-            )
-            self._reject_or_warn(text, is_certain=found.is_certain)
-        self._checked_partitions.add(topic)
-
-    def _confirm(self, topic: str, suspected: OtherPartitioner) -> OtherPartitioner:
-        """Returns the finding from a large sample if that is certain, and otherwise the `suspected` one."""
-        self._confirmed.add(topic)
-        found = find_other_partitioner(read_sample(self._client, topic, size=LARGE), suspected.partitions)
-        return found if found is not None and found.is_certain else suspected
 
     def _check_key(self, keys: Source, record: ProducerRecord) -> None:
         if self._encodes_keys:
