@@ -10,6 +10,7 @@ from itertools import repeat
 from typing import Any, Final
 
 from admin.columns import FetchedRecords, Records
+from admin.dead_letters.headers import read_binary_number
 from admin.json_escapes import readable_json
 from admin.json_lines import json_data
 from admin.records import ConsumerRecord
@@ -55,6 +56,10 @@ def table_printer(*, has_topic: bool, is_raw: bool = False) -> tuple[str, Print]
             return NOTHING
         return escape((data if is_raw else readable_json(data)).decode(errors="backslashreplace"))
 
+    def header_cell(name: str, data: bytes | None) -> str:
+        number = None if is_raw else read_binary_number(name, data)
+        return cell(data) if number is None else str(number)
+
     def print_row(record: ConsumerRecord) -> str:
         topic = f"{escape(record.topic):<16}  " if has_topic else ""
         time = time_text(record.timestamp) or NOTHING
@@ -62,7 +67,7 @@ def table_printer(*, has_topic: bool, is_raw: bool = False) -> tuple[str, Print]
         line = f"{topic}{record.partition:>9}  {record.offset:>10}  {time:<24}  {key:<12}  {value}\n"
         if record.headers:
             # Few records have headers, and that is unknown when the table's header is printed.
-            headers = ", ".join(f"{escape(name)}={cell(value)}" for name, value in record.headers)
+            headers = ", ".join(f"{escape(name)}={header_cell(name, value)}" for name, value in record.headers)
             line += f"{'':<{heading.index('key')}}{'headers':<12}  {headers}\n"
         return line
 

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from admin.dead_letters.headers import read_binary_number
 from admin.json_escapes import readable_json
 from common.escaping import escape
 from gateway.console.records.decoding import Json
@@ -134,6 +135,14 @@ def shown(
         except msgspec.DecodeError, RecursionError:
             pass
     return Preview("text", _escape_layout(text) if is_spread else escape(text), len(data), is_cut)
+
+
+def show_header(name: str, data: bytes | None, *, is_spread: bool = False) -> Preview:
+    """Formats a header's value like `shown`, but Spring's binary numbers as numbers, unless the user chose a format."""
+    number = None if isinstance(data, Formatted) else read_binary_number(name, data)
+    if data is None or number is None:
+        return shown(data, is_spread=is_spread)
+    return Preview("text", str(number), len(data))
 
 
 def _integer(data: bytes) -> int | None:
