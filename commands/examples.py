@@ -157,6 +157,8 @@ rest -b localhost:9092 --override schema.registry.url=http://localhost:8081
 bundle
 topic trim orders --before 7d
 topic trim orders --read
+topic replay orders-dlt --dry-run
+topic replay orders-dlt --reason SocketTimeoutException
 topic protect orders
 topic unprotect orders
 topic accept orders

@@ -7,13 +7,16 @@ run is interrupted, or if two runs overlap.
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from abc import ABC, abstractmethod
+from collections import OrderedDict, defaultdict
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from contextlib import suppress
 from enum import Enum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol, override
 
-from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, log_ranges, read_records
+from admin.dead_letters.letters import DeadLetter, DeadLetterQueue
+from admin.dead_letters.log import DeadLetterLog
+from admin.dead_letters.reading import log_ranges, read_records
 from client.any_group import find_group, positions_of
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
@@ -27,6 +30,8 @@ from protocol.records.record import Record
 
 CHUNK_RECORDS: Final = 200
 CHUNK_BYTES: Final = 8 << 20
+REMEMBERED_MAX: Final = 10_000
+"""A duplicate of a dead letter is recognized if at most this many others were sent in between."""
 CLOCK_SKEW_MS: Final = 3_600_000
 """How far a producer's clock may be ahead of the broker's, by default (message.timestamp.after.max.ms)."""
 
@@ -38,15 +43,34 @@ class Origin(Enum):
     DUPLICATE = "duplicate"
     """The dead letter is a duplicate of an earlier one, and is not replayed.
 
-    Brokers write dead letters at least once, so duplicates can occur.
+    Brokers and frameworks write dead letters at least once, so duplicates can occur.
     """
 
 
-class ReplayResult(NamedTuple):
-    letter: DeadLetter
+class Letter(Protocol):
+    @property
+    def partition(self) -> TopicPartition: ...
+    @property
+    def record(self) -> Record: ...
+    @property
+    def source(self) -> TopicPartition | None: ...
+
+
+class ReplayResult[L](NamedTuple):
+    letter: L
     origin: Origin | None
     error: str | None = None
     """If the dead letter was not replayed because of an error, the reason."""
+
+
+class Resend(NamedTuple):
+    """The record that a replay writes for a dead letter."""
+
+    topic: str
+    record: NewRecord
+    origin: Origin
+    identity: Hashable
+    """Equal for the dead letters of the same original record."""
 
 
 class TimeRange(NamedTuple):
@@ -63,7 +87,101 @@ class TimeRange(NamedTuple):
 ANY_TIME: Final = TimeRange()
 
 
-class Replay:
+class BaseReplay[L: Letter](ABC):
+    """Sends the selected letters of a dead letter topic, and saves the progress. Subclasses choose what is sent."""
+
+    def __init__(self, log: DeadLetterLog[L], times: TimeRange, *, is_dry_run: bool) -> None:
+        self._log = log
+        self._client = log.client
+        self._times = times
+        self._is_dry_run = is_dry_run
+        self._producer = Producer()
+        self._has_saved = False
+        self._topics: dict[str, dict[TopicPartition, range]] = {}
+        self._sent: OrderedDict[Hashable, None] = OrderedDict()
+
+    @abstractmethod
+    def _is_selected(self, letter: L) -> bool: ...
+
+    @abstractmethod
+    def _prepare(self, letters: Sequence[L]) -> list[Resend | str]:
+        """Returns what to send for each of the letters, which have the same source, or why nothing can be sent."""
+
+    def pending(self) -> Iterator[L]:
+        """Yields the selected dead letters that have not been replayed yet."""
+        for letter in self._log.unfinished():
+            if self._times.has(letter.record.timestamp) and self._is_selected(letter):
+                yield letter
+
+    def run(self) -> Iterator[ReplayResult[L]]:
+        """Replays the pending dead letters, and yields a result for each.
+
+        Raises ClientError if a topic cannot be read, or the progress cannot be saved.
+        """
+        for letters in _chunks(self.pending()):
+            by_source: defaultdict[TopicPartition | None, list[L]] = defaultdict(list)
+            for letter in letters:
+                by_source[letter.source].append(letter)
+            by_topic: defaultdict[str, list[tuple[L, Resend]]] = defaultdict(list)
+            for of_source in by_source.values():
+                for letter, prepared in zip(of_source, self._prepare(of_source), strict=True):
+                    if isinstance(prepared, Resend):
+                        by_topic[prepared.topic].append((letter, prepared))
+                    else:
+                        yield ReplayResult(letter, None, prepared)
+            for topic, of_topic in by_topic.items():
+                yield from self._send_and_save(letters[0].partition, topic, of_topic)
+
+    def _send_and_save(
+        self, partition: TopicPartition, topic: str, letters: Sequence[tuple[L, Resend]]
+    ) -> list[ReplayResult[L]]:
+        if self._is_dry_run:
+            return self._send(topic, letters)
+        if not self._has_saved:  # A missing ACL must show before anything is sent.
+            self._log.progress.save(partition, [letter.record.offset for letter, _ in letters])
+            self._has_saved = True
+        results = self._send(topic, letters)
+        sent = [each.letter.record.offset for each in results if each.error is None]
+        for offset in sent:
+            self._log.done[partition].add(offset, offset + 1)
+        if sent:
+            self._log.progress.save(partition, sent)
+        return results
+
+    def _send(self, topic: str, letters: Sequence[tuple[L, Resend]]) -> list[ReplayResult[L]]:
+        new = {resend.identity: resend.record for _, resend in letters if resend.identity not in self._sent}
+        errors = {}
+        if new and not self._is_dry_run:
+            outcomes = zip(new, self._producer.write(self._client, topic, list(new.values())), strict=True)
+            errors = {identity: str(outcome) for identity, outcome in outcomes if isinstance(outcome, ClientError)}
+        results = []
+        for letter, resend in letters:
+            if resend.identity in errors:
+                results.append(ReplayResult(letter, resend.origin, errors[resend.identity]))
+            elif resend.identity in self._sent:
+                results.append(ReplayResult(letter, Origin.DUPLICATE))
+            else:
+                results.append(ReplayResult(letter, resend.origin))
+                self._sent[resend.identity] = None
+        while len(self._sent) > REMEMBERED_MAX:
+            self._sent.popitem(last=False)
+        return results
+
+    def _offsets_of(self, topic: str) -> dict[TopicPartition, range]:
+        """Returns the offsets in a topic's partitions, as of the first call. They are empty for a missing topic."""
+        if topic not in self._topics:
+            self._topics[topic] = log_ranges(self._client, topic)
+        return self._topics[topic]
+
+    def _read_originals(self, source: TopicPartition, offsets: Collection[int]) -> dict[int, Record]:
+        in_log = self._offsets_of(source.topic)[source]
+        wanted = sorted(offset for offset in offsets if offset in in_log)
+        return {record.offset: record for record in read_records(self._client, source, wanted)}
+
+
+class Replay(BaseReplay[DeadLetter]):
+    """The replay of a share group's dead letters."""
+
     def __init__(
         self,
         queue: DeadLetterQueue,
@@ -78,74 +196,28 @@ class Replay:
         limit.
         """
         self._chosen = chosen
-        self._queue = queue
-        self._client = queue.client
-        self._times = times
-        self._is_dry_run = is_dry_run
-        self._producer = Producer()
-        self._sources: dict[str, dict[TopicPartition, range]] = {}
-        self._sent: set[tuple[TopicPartition, int, int]] = set()
+        super().__init__(queue, times, is_dry_run=is_dry_run)
 
-    def pending(self) -> Iterator[DeadLetter]:
-        """Yields the selected dead letters that have not been replayed yet."""
-        for letter in self._queue.unfinished():
-            is_chosen = self._chosen is None or (letter.partition.partition, letter.record.offset) in self._chosen
-            if is_chosen and self._times.has(letter.record.timestamp):
-                yield letter
+    @override
+    def _is_selected(self, letter: DeadLetter) -> bool:
+        return self._chosen is None or (letter.partition.partition, letter.record.offset) in self._chosen
 
-    def run(self) -> Iterator[ReplayResult]:
-        """Replays the pending dead letters, and yields a result for each.
-
-        Raises ClientError if a topic cannot be read, or the progress cannot be saved.
-        """
-        is_first = True
-        for letters in _chunks(self.pending()):
-            partition = letters[0].partition
-            if is_first and not self._is_dry_run:
-                self._queue.save_progress(self._producer, partition)  # A missing ACL must show before anything is sent.
-            is_first = False
-            by_source: defaultdict[TopicPartition, list[DeadLetter]] = defaultdict(list)
-            for letter in letters:
-                by_source[letter.source].append(letter)
-            for source, of_source in by_source.items():
-                results = self._send(source, of_source)
-                sent = [each.letter.record.offset for each in results if each.error is None]
-                if sent and not self._is_dry_run:
-                    for offset in sent:
-                        self._queue.done[partition].add(offset, offset + 1)
-                    self._queue.save_progress(self._producer, partition)
-                yield from results
-
-    def _send(self, source: TopicPartition, letters: Sequence[DeadLetter]) -> list[ReplayResult]:
-        if source.topic not in self._sources:
-            self._sources[source.topic] = log_ranges(self._client, source.topic)
-        offsets = self._sources[source.topic].get(source)
-        if offsets is None:
-            return [ReplayResult(each, None, f"{source} does not exist") for each in letters]
-        wanted = sorted({each.source_offset for each in letters if each.source_offset in offsets})
-        originals = {record.offset: record for record in read_records(self._client, source, wanted)}
-        chosen = [_choose(letter, originals.get(letter.source_offset)) for letter in letters]
-        identities = [(source, each.source_offset, hash((each.record.key, each.record.value))) for each in letters]
-        new = {
-            identity: record
-            for identity, (_, record) in zip(identities, chosen, strict=True)
-            if record is not None and identity not in self._sent
-        }
-        errors = {}
-        if new and not self._is_dry_run:
-            outcomes = zip(new, self._producer.write(self._client, source.topic, list(new.values())), strict=True)
-            errors = {identity: str(outcome) for identity, outcome in outcomes if isinstance(outcome, ClientError)}
-        results = []
-        for letter, identity, (origin, _) in zip(letters, identities, chosen, strict=True):
-            if origin is None:
+    @override
+    def _prepare(self, letters: Sequence[DeadLetter]) -> list[Resend | str]:
+        source = letters[0].source
+        if source not in self._offsets_of(source.topic):
+            return [f"{source} does not exist" for _ in letters]
+        originals = self._read_originals(source, {each.source_offset for each in letters})
+        prepared: list[Resend | str] = []
+        for letter in letters:
+            origin, record = _choose(letter, originals.get(letter.source_offset))
+            if origin is None or record is None:
                 why = f" ({letter.value_missing.rstrip('.').lower()})" if letter.value_missing else ""
-                results.append(ReplayResult(letter, None, f"the original is gone, and the letter has no copy{why}"))
-            elif identity in errors:
-                results.append(ReplayResult(letter, origin, errors[identity]))
+                prepared.append(f"the original is gone, and the letter has no copy{why}")
             else:
-                results.append(ReplayResult(letter, Origin.DUPLICATE if identity in self._sent else origin))
-                self._sent.add(identity)
-        return results
+                identity = (source, letter.source_offset, hash((letter.record.key, letter.record.value)))
+                prepared.append(Resend(source.topic, record, origin, identity))
+        return prepared
 
 
 def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
@@ -171,9 +243,9 @@ def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None,
     return Origin.COPY, NewRecord(copy.key, copy.value, partition, original_headers(copy.headers))
 
 
-def _chunks(letters: Iterator[DeadLetter]) -> Iterator[list[DeadLetter]]:
+def _chunks[L: Letter](letters: Iterator[L]) -> Iterator[list[L]]:
     """Splits dead letters into chunks of limited size, each from a single partition."""
-    chunk: list[DeadLetter] = []
+    chunk: list[L] = []
     size = 0
     for letter in letters:
         if chunk and (len(chunk) >= CHUNK_RECORDS or size >= CHUNK_BYTES or letter.partition != chunk[0].partition):

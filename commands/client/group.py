@@ -13,7 +13,6 @@ from admin.offsets import (
     move_offsets,
     offsets_of_group,
     parse_offset_spec,
-    parse_time_spec,
     plan_seek,
     require_empty_group,
 )
@@ -30,6 +29,7 @@ from commands.arguments import add_action, add_actions, client_of, output_format
 from commands.client.attempts import Attempts
 from commands.client.group_progress import PROGRESS_COLUMNS, progress_fields
 from commands.client.partitions import partitions_in
+from commands.client.replay_options import add_replay_options
 from commands.offset_file import offsets_by_group, read_offsets
 from commands.result_rule import ResultRule, add_allow_partial
 from commands.terminal.questions import confirm, describe_names
@@ -114,20 +114,7 @@ def add(parser: argparse.ArgumentParser) -> None:
 
     replay = add_action(actions, "replay", _run_replay, "send a queue's dead letters back to their topics", asks=True)
     replay.add_argument("name", metavar="GROUP", help="a share group with a dead letter topic")
-    times = "such as 2h (two hours ago), 2026-01-31T09:30 or @MILLISECONDS"
-    replay.add_argument(
-        "--since",
-        type=saying_time_zone("--since", parse_time_spec),
-        metavar="TIME",
-        help=f"only letters from this time on, {times}",
-    )
-    replay.add_argument(
-        "--until",
-        type=saying_time_zone("--until", parse_time_spec),
-        metavar="TIME",
-        help="only letters before this time",
-    )
-    replay.add_argument("--dry-run", action="store_true", help="only show what would be sent")
+    add_replay_options(replay)
 
 
 def _add_change_options(parser: argparse.ArgumentParser) -> None:

@@ -18,13 +18,13 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from admin.dead_letters.letters import DeadLetterQueue
-from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites, other_readers
-from client.producer import Producer
-from commands.arguments import client_of, output_format, usage_error
-from commands.terminal.questions import confirm, describe_names
+from admin.dead_letters.letters import DeadLetter, DeadLetterQueue
+from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites
+from commands.arguments import client_of, output_format
+from commands.client.replay_options import check_times
+from commands.client.replay_output import describe_readers, describe_result, print_message
+from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show
-from common.escaping import escape
 from common.exits import FAILED, OK
 from common.quantities import pluralize
 from common.times import time_text
@@ -40,10 +40,7 @@ _COLUMNS: Final = (
 
 
 def run(options: argparse.Namespace) -> int:
-    if options.since is not None and options.until is not None and options.since > options.until:
-        usage_error(
-            options, "the range ends before it begins: give --since the earlier time, and --until the later one"
-        )
+    check_times(options)
     counts: Counter[str] = Counter()
 
     def rows(replay: Replay) -> Iterator[Row]:
@@ -57,22 +54,15 @@ def run(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         queue = DeadLetterQueue(client, options.name)
         if not options.dry_run:
-            queue.copy_shared_progress(Producer())
+            queue.progress.copy_shared()
         replay = Replay(queue, TimeRange(options.since, options.until), is_dry_run=options.dry_run)
         topics = sorted({letter.source.topic for letter in replay.pending()})
         if not topics:
-            _print(f"{queue.topic} has no dead letters of group {options.name} to replay")
+            print_message(f"{queue.topic} has no dead letters of group {options.name} to replay")
             return OK
-        warnings = list(describe_overwrites(client, topics))
-        readers, read = other_readers(client, options.name, topics), describe_names(topics, "topic")
-        if readers.certain:
-            others = describe_names(readers.certain, "group")
-            warnings.append(f"the replayed records go to all readers of {read}, including {others}")
-        if readers.possible:
-            others = describe_names(readers.possible, "group")
-            warnings.append(f"{others} may also read {read}: a rebalancing group does not report its topics")
+        warnings = [*describe_overwrites(client, topics), *describe_readers(client, options.name, topics)]
         for warning in warnings:
-            _print(f"warning: {warning}")
+            print_message(f"warning: {warning}")
         if warnings:
             confirm(
                 "Replay them anyway?",
@@ -81,25 +71,21 @@ def run(options: argparse.Namespace) -> int:
         show(rows(replay), _COLUMNS, output_format(options))
     if counts["without headers"]:
         records = pluralize(counts["without headers"], "record")
-        _print(f"warning: the headers of {records} may be missing, because only copies without headers are left")
+        print_message(f"warning: the headers of {records} may be missing, because only copies without headers are left")
     if counts["failed"]:
-        _print(f"{pluralize(counts['failed'], 'dead letter')} cannot be replayed")
+        print_message(f"{pluralize(counts['failed'], 'dead letter')} cannot be replayed")
     return FAILED if counts["failed"] else OK
 
 
-def _lacks_headers(result: ReplayResult) -> bool:
+def _lacks_headers(result: ReplayResult[DeadLetter]) -> bool:
     return result.error is None and result.origin is Origin.COPY and not result.letter.has_original_headers
 
 
-def _row(result: ReplayResult, is_dry_run: bool) -> Row:
-    letter, origin, error = result
-    text = "would be sent" if is_dry_run else "sent"
-    if error is not None:
-        text = f"not sent: {error}"
-    elif _lacks_headers(result):
+def _row(result: ReplayResult[DeadLetter], is_dry_run: bool) -> Row:
+    letter, origin, _ = result
+    text = describe_result(result, is_dry_run=is_dry_run)
+    if _lacks_headers(result):
         text += " without headers"
-    elif origin is Origin.DUPLICATE:
-        text += " for an earlier letter"
     return {
         **letter.source._asdict(),
         "offset": letter.source_offset,
@@ -107,8 +93,3 @@ def _row(result: ReplayResult, is_dry_run: bool) -> Row:
         "origin": None if origin is None else origin.value,
         "result": text,
     }
-
-
-def _print(text: str) -> None:
-    sys.stdout.flush()
-    print(f"barnabas: {escape(text)}", file=sys.stderr)

@@ -24,6 +24,7 @@ from client.topics import (
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
 from commands.client.deletions import add_dry_run, add_force, show_dry_run
+from commands.client.replay_options import add_topic_replay
 from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.rows import Column, Row, show, show_details, warn
 from common.exits import OK
@@ -94,6 +95,8 @@ def add(parser: argparse.ArgumentParser) -> None:
     )
     for each in (alter, delete, trim):
         add_dry_run(each)
+
+    add_topic_replay(actions)
 
     protect = add_action(actions, "protect", _run_protect, "stop all clients from deleting topics or their records")
     add_names(protect, "topic", _NAMES, count="+")

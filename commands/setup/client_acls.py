@@ -7,11 +7,10 @@ from typing import Final, NamedTuple
 
 from admin.acl_rules import Rule, find_rules
 from admin.acl_syntax import covers, name_word
-from admin.dead_letters.letters import PROGRESS_TOPIC
 from client.acls import Entry, Pattern
 from commands.setup.users import REGISTRY_GROUP, SCHEMAS
 from protocol.acls import CLUSTER_NAME, WILDCARD, Operation, PatternType, Permission, ResourceType
-from protocol.internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
+from protocol.internal_topics import INTERNAL_TOPICS, REPLAYS_TOPIC, SCHEMAS_TOPIC
 
 
 def _match_name(kind: ResourceType, name: str) -> Pattern:
@@ -164,7 +163,7 @@ def _deny_internal_names() -> set[Rule]:
     The topics are listed by name. Denying the prefix `__` would also block framework topics such as
     `__debezium-heartbeat`.
     """
-    topics = {*INTERNAL_TOPICS, PROGRESS_TOPIC} - {SCHEMAS_TOPIC}
+    topics = {*INTERNAL_TOPICS, REPLAYS_TOPIC} - {SCHEMAS_TOPIC}
     hidden = [REGISTRY_GROUP, *(_match_name(ResourceType.TOPIC, each) for each in topics)]
     changes = (Operation.CREATE, Operation.DELETE, Operation.ALTER, Operation.ALTER_CONFIGS)
     return {

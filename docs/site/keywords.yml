@@ -43,6 +43,7 @@ develop/console: browse topics and messages in a web UI
 develop/console#searching: find a message by key or content
 develop/charts: history of traffic and lag, graphs
 develop/sql: query, count, filter, join and aggregate messages, analytics
+develop/dead-letters: resend, redrive or reprocess failed messages, Spring DLT, Connect DLQ
 develop/queues: distribute work between workers, competing consumers, acknowledge
 develop/queues#retries-and-delays: retry failed messages, delayed or scheduled delivery
 develop/compaction: latest value per key, compacted topic, delete by key, GDPR

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from admin.dead_letters.letters import log_ranges, read_records
+from admin.dead_letters.reading import log_ranges, read_records
 from client.client import Client
 from client.errors import RefusedError
 from client.schemas.errors import RegistryRefusedError

@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from copy import copy
 from typing import Any, Final, NamedTuple
 
-from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, read_records
+from admin.dead_letters.letters import DeadLetter, DeadLetterQueue
+from admin.dead_letters.reading import read_records
 from admin.dead_letters.replay import find_originals
 from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.node_pages import NodePages

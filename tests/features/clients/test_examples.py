@@ -35,10 +35,10 @@ ELSEWHERE = (
         "rest",
     ),
     *("group delete", "group import", "group replay", "group seek", "schema delete", "topic delete", "user"),
-    *("explain transaction", "txn abort", "txn describe", "schema copy"),
+    *("explain transaction", "txn abort", "txn describe", "schema copy", "topic replay"),
 )
-"""These need an authorizer, a backup, other nodes, an interactive user, or a transaction; or they
-change the profiles of the user."""
+"""These need an authorizer, a backup, other nodes, an interactive user, dead letters, or a transaction; or
+they change the profiles of the user."""
 
 
 def test_examples_work_one_after_the_other(tmp_path: Path) -> None:

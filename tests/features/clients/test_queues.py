@@ -13,7 +13,9 @@ import confluent_kafka
 import pytest
 
 from admin.dead_letters import replay
-from admin.dead_letters.letters import DeadLetterQueue, log_ranges, name_progress_topic, read_records
+from admin.dead_letters.letters import DeadLetterQueue
+from admin.dead_letters.progress import name_progress_topic
+from admin.dead_letters.reading import log_ranges, read_records
 from client.addresses import parse_addresses
 from client.client import Client
 from client.groups import commit
@@ -128,7 +130,7 @@ def test_progress_past_the_end_of_a_truncated_log_hides_no_new_letter(run, clien
     queue, partition = DeadLetterQueue(client, "cut"), TopicPartition("dlq.cut", 0)
     (first,) = queue.unfinished()
     queue.done[partition].add(0, 3)
-    queue.save_progress(Producer(), partition)
+    queue.progress.save(partition)
     wait_until(lambda: time.time() * 1000 > first.record.timestamp + 1)
     reject_all(client, "cut", "cut", JOBS)
     assert [each["offset"] for each in run.rows("group replay cut")] == [1, 2, 3]
@@ -138,10 +140,19 @@ def test_progress_in_the_shared_topic_counts_and_is_copied(run, client):
     queue_with_dead_letters(client, "older", "older")
     reject_all(client, "older", "older", JOBS)
     run.text("group replay older")
+    assert not log_ranges(client, "_barnabas_replays")
+    saved = records_of(client, "older-barnabas-replays")[-1]
+    of_last_release = {key: json.loads(saved.value)[key] for key in ("ranges", "newest_ms")}
+    run.text("topic create _barnabas_replays")
+    Producer().write(client, "_barnabas_replays", [NewRecord(saved.key, json.dumps(of_last_release).encode())])
     run.text("topic delete older-barnabas-replays -y")
     wait_until(lambda: not log_ranges(client, "older-barnabas-replays"))
     assert "no dead letters of group older" in run.run("group replay older").errors
     assert [json.loads(each.value)["ranges"] for each in records_of(client, "older-barnabas-replays")] == [[[0, 3]]]
+    letter = records_of(client, "dlq.older")[0]
+    Producer().write(client, "dlq.older", [NewRecord(letter.key, letter.value, 0, letter.headers)])
+    assert len(run.rows("group replay older")) == 1
+    assert len(records_of(client, "_barnabas_replays")) == 1
 
 
 def test_each_group_has_a_valid_progress_topic_of_its_own():

@@ -6,7 +6,7 @@ from html import unescape
 
 import pytest
 
-from admin.dead_letters.letters import log_ranges
+from admin.dead_letters.reading import log_ranges
 from client.addresses import parse_addresses
 from client.client import Client
 from client.configs import GROUP, Resource, alter_configs
@@ -15,13 +15,14 @@ from client.schemas.registry import Definition, Registry
 from client.schemas.serde import Serde, Target
 from client.settings import Settings
 from client.share_consumer import Acknowledgement
-from client.topics import NewTopic
+from client.topics import NewTopic, create_topic
 from gateway.console.serving import console_of
 from gateway.console.views.records import record_at
 from protocol.ids import TopicPartition
 from tests.features.console import shop
 from tests.features.console.forms import filled, send
 from tests.support.asgi import ask
+from tests.support.dead_letters import spring_headers
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.queues import PATIENT, busy_queue, holding, new_queue, queue_with_dead_letters, reject_all
@@ -122,3 +123,14 @@ def test_produce_starts_with_the_schema_and_an_example_that_can_be_written(app, 
         assert send(app, address, **draft).status == 303
         written = serde.read(record_at(client, TopicPartition(topic, 0), 1).value)
     assert written.value == json.loads(draft["value"]) == {"order": 0, "cents": 0}
+
+
+def test_springs_binary_headers_are_shown_as_numbers_and_downloaded_as_bytes(app, client):
+    create_topic(client, NewTopic("orders-dlt", 1))
+    headers = spring_headers("orders", 2, 987_654, 1_800_000_000_000)
+    Producer().write(client, "orders-dlt", [NewRecord(None, b"order", 0, headers)])
+    page = ask(app, "/topics/orders-dlt/records/0/0").text
+    assert "987654" in page and "1800000000000" in page and "int64?" not in page
+    assert "987654" not in ask(app, "/topics/orders-dlt/records/0/0?header_format=hex").text
+    download = ask(app, "/topics/orders-dlt/download").text
+    assert "kafka_dlt-original-offset" in download and "987654" not in download

@@ -5,7 +5,6 @@ import re
 from urllib.request import urlopen
 
 import pytest
-from confluent_kafka import Producer
 
 from tests.support.kafka_commands import Commands
 from tests.support.launcher import ROOT
@@ -56,28 +55,16 @@ def test_escaped_json_is_found_and_exported_unchanged(shell):
 
 @pytest.mark.extended
 def test_each_dead_letter_is_replayed_once(shell):
-    shell.run("barnabas topic create orders; barnabas topic create orders-dlt -p 3")
-    for value in ("first", "second"):
-        shell.run(f"barnabas produce orders-dlt -p 2 -k alice {value} -H cause=bug")
-        shell.run(blocks("develop/commands", "Replaying a dead letter topic", "sh")[0])
-    replayed = shell.run(r"barnabas consume orders -e -f '%k %v %h\n'").stdout
-    assert replayed == "alice first cause=bug\nalice second cause=bug\n"
-
-
-@pytest.mark.extended
-def test_replay_skips_aborted_letters_and_can_partition_like_librdkafka(shell):
-    shell.run("barnabas topic create orders -p 3; barnabas topic create orders-dlt")
-    address = json.loads(shell.run("barnabas cluster info --json").stdout)["brokers"][0]["address"]
-    producer = Producer({"bootstrap.servers": address, "transactional.id": "app"})
-    producer.init_transactions()
-    for topic, value in (("orders", "original"), ("orders-dlt", "aborted"), ("orders-dlt", "letter")):
-        producer.begin_transaction()
-        producer.produce(topic, value, "alice")
-        producer.flush()
-        (producer.abort_transaction if value == "aborted" else producer.commit_transaction)()
-    recipe = blocks("develop/commands", "Replaying a dead letter topic", "sh")[0]
-    shell.run(recipe.replace("-p any", "-p any -X partitioner=consistent_random"))
-    assert shell.run(r"barnabas consume orders -e -f '%p %v\n'").stdout == "2 original\n2 letter\n"
+    shell.run("barnabas topic create orders orders-dlt -p 3")
+    origin = "-H __streams.errors.topic=orders -H __streams.errors.partition=1 -H __streams.errors.exception"
+    for value, exception in (("second", "Other"), ("first", "java.net.SocketTimeoutException")):
+        shell.run(f"barnabas produce orders-dlt -p 2 -k alice {value} -H trace=7 {origin}={exception}")
+    recipe = blocks("develop/dead-letters", "Replay them", "sh")[0]
+    for _ in range(2):
+        shell.run(recipe.replace("topic replay", "topic replay -y"))
+    replayed = shell.run(r"barnabas consume orders -e -f '%p %k %v %h\n'").stdout
+    assert replayed == "1 alice first trace=7\n1 alice second trace=7\n"
+    assert "__streams.errors.exception=Other" in shell.run(blocks("develop/dead-letters", "Read them", "sh")[0]).stdout
 
 
 @pytest.mark.extended
@@ -126,8 +113,8 @@ def test_a_message_is_sent_read_and_copied(shell):
 
 @pytest.mark.extended
 def test_replayed_records_get_a_new_time(shell):
-    shell.run("barnabas topic create orders-dlt -c retention.ms=-1")
+    shell.run("barnabas topic create orders-dlt -c retention.ms=-1; barnabas topic create orders")
     produce = """echo '{"value": "old", "timestamp": 1000}' | barnabas produce -f json"""
     assert shell.run(f"{produce} orders-dlt").stderr == ""
-    shell.run(blocks("develop/commands", "Replaying a dead letter topic", "sh")[0])
+    shell.run(blocks("develop/dead-letters", "Letters that stay pending", "sh")[0].strip() + " -y")
     assert int(shell.run("barnabas consume orders -e -f %T").stdout) > 1000

@@ -165,6 +165,23 @@ def test_application_has_dead_letters_and_replays_only_its_own(node):
     assert "cannot be checked" in node.run(*change, foreign, *AS_SHOP).stderr
 
 
+@pytest.mark.parametrize("letters", ["store.Orders_dlt", "dlq.store.orders"])
+def test_application_replays_the_dead_letter_topic_of_its_framework(node, letters):
+    node.run("client", "store")
+    as_store = [each.replace("shop", "store") for each in AS_SHOP]
+    node.run("topic", "create", "--if-not-exists", "store.orders", "bank.payments", letters)
+    for topic in ("store.orders", "bank.payments"):
+        headers = ("-H", f"__streams.errors.topic={topic}", "-H", "__streams.errors.partition=0")
+        node.run("produce", letters, "-p", 0, f"from {letters}", *headers, *as_store)
+    replay = ("topic", "replay", letters, "-y")
+    errors = node.refuse(*replay, *as_store)
+    assert "1 dead letter replayed" in errors and "No right to describe topic bank.payments" in errors
+    assert "groups that this user may not describe" in errors
+    assert [each["topic"] for each in node.rows(*replay)] == ["bank.payments"]
+    assert node.rows(*replay, *as_store) == []
+    assert node.read_values("store.orders", *as_store).count(f"from {letters}") == 1
+
+
 def test_metrics_port_refuses_the_names_of_web_sites(node):
     hosts = {"localhost:19404": 200, "[::1]": 200, "127.0.0.1": 200, "site.example": 421}
     assert {each: request(node.port + 5, "/healthz", {"host": each}).status for each in hosts} == hosts

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from admin.dead_letters.letters import OffsetRanges
+from admin.dead_letters.progress import OffsetRanges
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -16,5 +16,6 @@ def test_ranges_equal_a_set(seed):
         ranges.add(start, end)
         plain.update(range(start, end))
         assert {each for each in range(110) if each in ranges} == plain
-        assert [each for gap in ranges.gaps(20, 80) for each in gap] == sorted(set(range(20, 80)) - plain)
+        assert ranges.first_missing(start) == min(set(range(start, 110)) - plain)
+        assert ranges.overlapping(20, 80) == [each for each in ranges.ranges if each[0] < 80 and each[1] > 20]
         assert len(ranges.ranges) == sum(each + 1 not in plain for each in plain)
