@@ -1,0 +1,1 @@
+"""`topic replay` with the dead letters of the real frameworks."""
