@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
 import duckdb
+
+from admin.columns import FetchedRecords
+from admin.json_lines import json_lines
+from protocol.ids import TopicPartition
+from protocol.records.record import Header
 
 FIELDS: Final = {"id": "long", "city": "string", "total": "double", "note": "string"}
 NOTE: Final = "an ordinary order of ordinary things"
@@ -31,6 +37,26 @@ def write_records(folder: Path, count: int) -> None:
     _write(folder / "exported", map(exported.format, range(count), map(json.dumps, values), strict=False))
     fields = [{"name": name, "type": kind} for name, kind in FIELDS.items()]
     _write(folder / "order.avsc", [json.dumps({"type": "record", "name": "Order", "fields": fields})])
+
+
+def write_letters(folder: Path, count: int) -> None:
+    """Writes records for three partitions, and a dead letter of Spring's for each. Every second one has timed out."""
+    now_ms = round(time.time() * 1000)
+    with (folder / "originals").open("wb") as originals, (folder / "letters").open("wb") as letters:
+        for number in range(count):
+            offset, partition = divmod(number, 3)
+            key, value = b"key%d" % number, json.dumps({"id": number, "note": NOTE}).encode()
+            headers: list[Header] = [
+                ("kafka_dlt-original-topic", b"orders"),
+                ("kafka_dlt-original-partition", partition.to_bytes(4)),
+                ("kafka_dlt-original-offset", offset.to_bytes(8)),
+                ("kafka_dlt-original-timestamp", now_ms.to_bytes(8)),
+                ("kafka_dlt-exception-cause-fqcn", b"shop.Timeout" if number % 2 else b"shop.Invalid"),
+                ("kafka_dlt-exception-stacktrace", b"at shop.Billing.charge(Billing.java:42)\n" * 25),
+            ]
+            place = TopicPartition("orders", partition)
+            originals.write(json_lines(FetchedRecords(place, offset, [(offset, now_ms, key, value, [])])))
+            letters.write(json_lines(FetchedRecords(place, offset, [(offset, now_ms, key, value, headers)])))
 
 
 def write_topics(folder: Path, count: int) -> None:

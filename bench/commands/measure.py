@@ -23,14 +23,16 @@ from tests.support.waiting import wait_until
 
 CHECKED_BYTES: Final = 10 << 20
 """How much of the end of an output is searched for the expected text."""
+LAUNCHER: Final = Path(__file__).with_name("launcher.py")
 IDLE_CHECK_S: Final = 0.1
 IDLE_SHARE: Final = 0.1
 
 
-class CpuTime(NamedTuple):
+class Usage(NamedTuple):
     command_s: float
     node_s: float
     """Includes the schema registry and the REST proxy."""
+    command_peak_mb: float
 
 
 class Build:
@@ -57,26 +59,27 @@ class Build:
         self.node.start()
         self.run("barnabas schema list", "")  # The gateway starts on demand, which no row should pay for.
 
-    def run(self, line: str, expected: str) -> CpuTime:
+    def run(self, line: str, expected: str) -> Usage:
         """Raises NotMeasuredError if the command fails, or if its output lacks the regular expression `expected`."""
         before_s, errors = cpu_seconds(self.node), self.node.directory / "errors"
+        usage = self.node.directory / "usage"
         with (self.node.directory / "output").open("w+b") as output, errors.open("wb") as error_output:
-            process = subprocess.Popen(
-                ["bash", "-c", self._functions + line],
+            process = subprocess.run(
+                [sys.executable, "-I", "-S", str(LAUNCHER), str(usage), "bash", "-c", self._functions + line],
                 cwd=self._inputs,
                 env=self._environment,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=error_output,
+                check=False,
             )
-            _, status, usage = os.wait4(process.pid, 0)
-            process.returncode = os.waitstatus_to_exitcode(status)
             output.seek(max(0, output.seek(0, os.SEEK_END) - CHECKED_BYTES))
             text = output.read().decode(errors="replace")
         if process.returncode or not re.search(expected, text, re.MULTILINE):
             raise NotMeasuredError(f"`{line}` of {self.node.checkout} failed: {text[-300:]}{errors.read_text()[-700:]}")
         wait_until(self._is_idle, "the node has finished the command's work")
-        return CpuTime(usage.ru_utime + usage.ru_stime, cpu_seconds(self.node) - before_s)
+        command_s, peak_kib = map(float, usage.read_text().split())
+        return Usage(command_s, cpu_seconds(self.node) - before_s, peak_kib / 1024)
 
     def _is_idle(self) -> bool:
         before_s = cpu_seconds(self.node)
@@ -86,7 +89,7 @@ class Build:
 
 def measure(
     rows: Mapping[str, Row], count: int, checkouts: Mapping[str, Path], inputs: Path, directory: Path
-) -> Iterator[tuple[str, str, CpuTime]]:
+) -> Iterator[tuple[str, str, Usage]]:
     """Yields the name of a row, the name of a checkout, and their result."""
     builds = {name: Build(checkout, directory / name, inputs) for name, checkout in checkouts.items()}
     with ExitStack() as stack:
@@ -94,6 +97,6 @@ def measure(
             stack.callback(build.node.kill)
             build.start()
         for title, row in rows.items():
-            expected = row.expected.format(count=count, last=count - 1, tenth=count // 10)
+            expected = row.expected.format(count=count, last=count - 1, half=count // 2, tenth=count // 10)
             for name, build in builds.items():
                 yield title, name, build.run(row.line, expected)

@@ -12,7 +12,7 @@ class Row(NamedTuple):
     expected: str
     """A regular expression for the output, so that a command that does nothing cannot look cheap.
 
-    `{count}` is the size of the input, `{last}` is one less, and `{tenth}` is a tenth.
+    `{count}` is the size of the input, `{last}` is one less, `{half}` is a half, and `{tenth}` is a tenth.
     """
     needs: str = ""
     """The row that writes what this one reads."""
@@ -81,6 +81,23 @@ TOPIC_ROWS: Final = {
     # Half of the groups stay, because deleting a topic also deletes their offsets.
     "group delete (half)": Row("barnabas group delete 'app*[02468]' -y", "app0", "group import"),
     "topic delete": Row("barnabas topic delete 'db*' -y", "db{last}", "group delete (half)"),
+}
+
+LETTER_ROWS: Final = {
+    "produce originals": Row(
+        "barnabas topic create orders orders-dlt mixed-dlt -p 3 && barnabas produce orders -f json < originals",
+        "orders",
+    ),
+    "produce dead letters": Row(
+        "barnabas produce orders-dlt -f json < letters && barnabas produce mixed-dlt -f json < letters",
+        "mixed-dlt",
+        "produce originals",
+    ),
+    "topic replay": Row("barnabas topic replay orders-dlt -y | grep -c original", "^{count}$", "produce dead letters"),
+    # Every second letter stays pending, which is the worst case for the stored progress.
+    "topic replay --reason": Row(
+        "barnabas topic replay mixed-dlt --reason Timeout -y | grep -c original", "^{half}$", "produce dead letters"
+    ),
 }
 
 

@@ -101,9 +101,10 @@ def test_each_long_request_succeeds_and_is_measured(tmp_path):
 def test_each_daily_command_does_its_work_and_is_measured(capsys):
     needs_linux("the benchmark reads /proc")
     needs_tool(shutil.which("kcat") is not None, "kcat")
-    commands.main(["--peer", "none", "--records", "100", "--topics", "10", "20"])
+    commands.main(["--peer", "none", "--records", "100", "--topics", "10", "20", "--letters", "10"])
     output = capsys.readouterr().out
-    assert all(title in output for title in (*commands.RECORD_ROWS, *commands.TOPIC_ROWS, "growth from 10 to 20"))
+    assert all(title in output for title in (*commands.RECORD_ROWS, *commands.TOPIC_ROWS, *commands.LETTER_ROWS))
+    assert "growth from 10 to 20" in output and "Peak memory" in output
 
 
 def test_good_starts_leave_nothing_behind(tmp_path):
