@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import NamedTuple
 
+from admin.committed_records import count_records
 from admin.effects.logs import LogReader
 from client.any_group import positions_of
 from client.client import Client
@@ -31,7 +33,13 @@ class Move(NamedTuple):
     is_known: bool
     """Whether the group has an offset that tells what it has read. One beyond the end of the log does not."""
     is_exact: bool = True
-    """False if the numbers are upper bounds, because a queue does not report which later records it has finished."""
+    """False if the numbers are upper bounds. They count offsets, which may be transaction markers, aborted records or
+    gaps. Also, a queue does not report which later records it has finished.
+    """
+    counted: range = range(0)
+    """The offsets among which those of `skips` and `rereads` are."""
+    has_records: bool = True
+    """False if `counted` is known to have no committed record."""
 
 
 class Deletion(NamedTuple):
@@ -54,26 +62,48 @@ def predict_moves(client: Client, types: Mapping[str, str], requested: Mapping[s
     # The ends come first. A queue's lag then includes every record before them, so none seems finished by mistake.
     starts, ends = (offsets_at(client, partitions, place) for place in (EARLIEST, LATEST))
     positions = client.map_by_key(lambda group: positions_of(client, group, types[group]), requested)
-    return {
+    moves = {
         group: [
             predict_move(each, positions[group].get(each), offset, range(starts[each], ends[each]))
             for each, offset in sorted(offsets.items())
         ]
         for group, offsets in requested.items()
     }
+    return _check_counts(client, moves)
+
+
+def _check_counts(client: Client, moves: Mapping[str, Sequence[Move]]) -> dict[str, list[Move]]:
+    """Leaves a move exact only if each offset that it counts is seen to be a committed record."""
+    ranges: dict[TopicPartition, range] = {}
+    for move in chain.from_iterable(moves.values()):
+        if move.counted:
+            known = ranges.get(move.partition, move.counted)
+            ranges[move.partition] = range(min(known.start, move.counted.start), max(known.stop, move.counted.stop))
+    counts = count_records(client, ranges) if ranges else {}
+
+    def check(move: Move) -> Move:
+        if not move.counted:
+            return move
+        count = counts.get(move.partition)
+        return move._replace(is_exact=move.is_exact and count == len(ranges[move.partition]), has_records=count != 0)
+
+    return {group: list(map(check, of_group)) for group, of_group in moves.items()}
 
 
 def predict_move(partition: TopicPartition, position: Position | None, requested: int, log: range) -> Move:
     new = min(max(requested, log.start), log.stop)
     offset = None if position is None else position.offset
     if position is None or position.offset > log.stop:
-        return Move(partition, offset, requested, new, new - log.start, 0, is_known=False)
+        return Move(
+            partition, offset, requested, new, new - log.start, 0, is_known=False, counted=range(log.start, new)
+        )
     first, unread = _find_unread(position, log)
     finished_later = log.stop - first - unread
     skips = min(max(new - first, 0), unread)
     rereads = max(first - new, 0) + min(finished_later, log.stop - new)
     is_exact = not (finished_later and unread and first < new < log.stop)
-    return Move(partition, offset, requested, new, skips, rereads, is_known=True, is_exact=is_exact)
+    counted = range(min(first, new), log.stop if finished_later else max(first, new))
+    return Move(partition, offset, requested, new, skips, rereads, is_known=True, is_exact=is_exact, counted=counted)
 
 
 def predict_deletions(
@@ -106,6 +136,11 @@ def describe_moves(moves: Mapping[str, Sequence[Move]], types: Mapping[str, str]
         for sentence in _describe_moves_of(subject, [each for group in groups for each in moves[group]])
     ]
     every = [each for of_group in moves.values() for each in of_group]
+    if empty := sorted({each.partition for each in every if each.skips and not each.has_records}):
+        sentences.append(
+            f"The skipped offsets of {some_of(empty)} have no committed record, only transaction markers, aborted "
+            "records or gaps. To skip a record, move to its offset plus 1."
+        )
     if late := sorted({each.partition for each in every if each.requested > each.new_offset}):
         sentences.append(f"The target is after the last record of {some_of(late)}, so the new offset is the end.")
     if early := sorted({each.partition for each in every if each.requested < each.new_offset}):
@@ -126,8 +161,9 @@ def _describe_moves_of(subject: str, moves: Sequence[Move]) -> Iterator[str]:
     if clauses:
         yield f"{subject} will {', and '.join(clauses)}."
     if starting := [each for each in moves if each.skips and not each.is_known]:
+        bound = "" if all(each.is_exact for each in starting) else "up to "
         yield (
-            f"{subject} will start after {pluralize(sum(each.skips for each in starting), 'record')} of "
+            f"{subject} will start after {bound}{pluralize(sum(each.skips for each in starting), 'record')} of "
             f"{_name_topics(starting)}, in {pluralize(len(starting), 'partition')} without a valid offset so far."
         )
     elif not clauses:

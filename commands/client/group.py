@@ -82,7 +82,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     seek.add_argument("name", metavar="GROUP", help="a group without members, or a new one")
     where = seek.add_mutually_exclusive_group(required=True)
     where.add_argument("--to", type=saying_time_zone("--to", parse_offset_spec), metavar="PLACE", help=HELP)
-    where.add_argument("--by", type=int, metavar="N", help="shift the offsets by N records, which may be negative")
+    where.add_argument("--by", type=int, metavar="N", help="shift by N offsets, markers included; N may be negative")
     where.add_argument(
         "--from-file", metavar="FILE", help="the offsets in a file, as `export` or Kafka's tools write it"
     )

@@ -6,14 +6,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from admin.dead_letters.topics import DeadLetterTopic
-from admin.diagnosis.explain import dead_letters, hot_partitions, queue, rejected_members, streams
+from admin.diagnosis.explain import dead_letters, hot_partitions, queue, rejected_members, stalled_partitions, streams
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
 from admin.diagnosis.unowned_partitions import LongUnowned, find_long_unowned
@@ -112,6 +112,8 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     unavailable: list[str] | UnsetType = UNSET
     """The partitions whose lag is unknown, because no leader has reported their offsets."""
     time: TimeLag | UnsetType = UNSET
+    stalled: list[stalled_partitions.StalledPartition] | UnsetType = UNSET
+    """The partitions in which the group makes no progress, although it does in its others."""
     past_end: list[str] | UnsetType = UNSET
     """The partitions whose committed offset is greater than the end of their log."""
     unowned: list[str] | UnsetType = UNSET
@@ -185,7 +187,22 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
             facts.time = time_lag.total
             for each in facts.lags:
                 each.time = time_lag.partitions.get(each.partition, UNSET)
+            facts.stalled = _find_stalled(client, facts.lags, time_lag.partitions) or UNSET
     return facts
+
+
+def _find_stalled(
+    client: Client, lags: Sequence[Lag], times: Mapping[str, TimeLag]
+) -> list[stalled_partitions.StalledPartition]:
+    waiting = {each.partition: each for each in lags if each.records and not each.is_held_back}
+    owned = {name: each.reader is not None for name, each in waiting.items()}
+    unread = {}
+    for name in stalled_partitions.select_stalled(times, owned):
+        topic, _, number = name.rpartition("-")
+        lag = waiting[name]
+        if not lag.has_moved:
+            unread[TopicPartition(topic, int(number))] = range(lag.position, lag.position + lag.records)
+    return stalled_partitions.collect_facts(client, unread)
 
 
 def _rebalances(client: Client, name: str) -> list[Rebalance]:

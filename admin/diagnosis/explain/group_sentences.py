@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from admin.diagnosis.explain import dead_letters, hot_partitions, queue, rejected_members, streams
+from admin.diagnosis.explain import dead_letters, hot_partitions, queue, rejected_members, stalled_partitions, streams
 from admin.diagnosis.explain.group import GroupFacts, Lag
 from admin.diagnosis.finding import some
 from admin.diagnosis.remedy import as_sentence
@@ -50,6 +50,7 @@ def sentences(facts: GroupFacts, *, is_for_console: bool = False) -> Iterator[st
     else:
         yield from _describe_members(facts)
         yield from _describe_lag(facts)
+        yield from (stalled_partitions.describe(facts.group, each) for each in facts.stalled or ())
         yield from _describe_unknown_lag(facts)
         yield from hot_partitions.sentences(facts.hot or ())
 
