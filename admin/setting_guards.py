@@ -1,8 +1,9 @@
-"""Finds the changes of topic settings that the commands and the console refuse although a cluster would accept them.
+"""Finds the changes of settings that the commands and the console refuse although a cluster would accept them.
 
 - A cluster skips the reset of a setting that a protected topic stores, if the request has other changes. A person who
   has asked for that reset must not be told that it is done.
 - A cluster lets an internal topic expire its entries, as Apache Kafka does.
+- A cluster stores any name as the dead letter topic of a queue, and then drops the letters that it cannot write.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from admin.settings import SOURCES
 from client.client import Client
 from client.configs import TOPIC, Resource, alter_many_configs, describe_configs
 from client.errors import RefusedError
+from config.dead_letters import TOPIC_NAME
 from config.internal_retention import GUARDED_KEYS, find_losing_changes, list_keeping_settings
 from config.protection import PROTECTED, describe_resets, list_kept_keys
 from config.retention import RETENTION_KEYS
@@ -35,6 +37,24 @@ def find_refusals(
     """Returns an error for each of the topics that must not get the `values`. Forcing never overrides a protection."""
     refusals = {} if is_forced else _refuse_losses(client, topics, values, how_to_force)
     return refusals | _refuse_resets(client, topics, values)
+
+
+def find_dead_letter_refusals(
+    client: Client, groups: Collection[Resource], values: NewValues
+) -> dict[Resource, RefusedError]:
+    """Returns an error for each group if the `values` name a dead letter topic that is known to take no letters."""
+    name = (values.get(TOPIC_NAME) or "").strip()
+    if not name or client.of_controllers:
+        return {}
+    from admin.dead_letters.topics import check_topic
+
+    checked = check_topic(client, name)
+    if checked.obstacle is None:
+        return {}
+    message = f"Dead letters would be lost, because {checked.obstacle}. To set it anyway, add --force. {checked.remedy}"
+    refusals = dict.fromkeys(groups, RefusedError(ErrorCode.POLICY_VIOLATION, message))
+    # Forcing would not help against the cluster's own refusal, so that takes precedence.
+    return refusals | alter_many_configs(client, dict.fromkeys(groups, values), validate_only=True)
 
 
 def choose_new_settings(

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from admin import stream_topics
 from client.groups import DerivedTopic, Topology
+from common.listing import some_of
 
 RESET_ADVICE: Final = (
     "reset it with Apache Kafka's kafka-streams-application-reset, which deletes its internal topics and so its state"
@@ -55,6 +56,17 @@ def describe_risk(group: str, limits: Collection[SizeLimit], new_count: int | No
         f"the Kafka Streams application {group} {'will' if limit.is_certain else 'may'} stop when this topic has more "
         f"partitions than its internal topic {limit.internal_topic}, which has {limit.partitions}. To run it after "
         f"that, {RESET_ADVICE}"
+    )
+
+
+def describe_other_inputs(group: str, counts: Mapping[str, int], new_count: int | None) -> str | None:
+    """Returns a warning if the partition `counts` of an application's other inputs differ from `new_count`."""
+    differing = [f"{name} ({count})" for name, count in sorted(counts.items()) if count != new_count]
+    if not differing:
+        return None
+    return (
+        f"the Kafka Streams application {group} has other inputs, which need the same number of partitions if it "
+        f"joins them with this topic: {some_of(differing)}"
     )
 
 

@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from admin.streams_partitions import describe_risk, guess_limits, read_limits
+from admin.stream_topics import KAFKA_STREAMS, classify, find_for_group
+from admin.streams_partitions import describe_other_inputs, describe_risk, guess_limits, read_limits
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
@@ -54,6 +55,7 @@ class _Reader(NamedTuple):
     topology: Topology | None = None
     may_be_classic_streams: bool = False
     hides_topics: bool = False
+    has_streams_assignor: bool = False
 
     @property
     def topics(self) -> set[str]:
@@ -99,20 +101,32 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
 def _find_stopping(
     client: Client, added: Mapping[str, range | None], readers: Collection[_Reader]
 ) -> dict[str, list[str]]:
-    """Returns warnings, by topic, about the Kafka Streams applications whose internal topics would be too small."""
+    """Returns warnings, by topic, about the Kafka Streams applications whose topics would no longer fit together."""
     classic = [each for each in readers if each.may_be_classic_streams and added.keys() & each.topics]
     counts = {each.name: len(each.partitions) for each in all_topics(client)} if classic else {}
     ids = [each.id for each in readers]
+    new_counts = {topic: None if new is None else new.stop for topic, new in added.items()}
 
-    def describe(topic: str, new: range | None) -> Iterator[str | None]:
-        count = None if new is None else new.stop
+    def describe_inputs(group: str, topic: str, inputs: Collection[str], sizes: Mapping[str, int]) -> str | None:
+        others = [name for name in inputs if name != topic and name in sizes and classify(name) is None]
+        return describe_other_inputs(
+            group, {name: new_counts.get(name) or sizes[name] for name in others}, new_counts[topic]
+        )
+
+    def describe(topic: str) -> Iterator[str | None]:
+        count = new_counts[topic]
         for each in readers:
             if each.topology is not None:
                 yield describe_risk(each.id, list(read_limits(each.topology, topic)), count)
+                if topic in each.topology.sources:
+                    yield describe_inputs(each.id, topic, each.topology.sources, each.topology.partitions)
             elif each.may_be_classic_streams and topic in each.topics:
                 yield describe_risk(each.id, list(guess_limits(each.id, ids, counts, topic)), count)
+                internal = find_for_group(counts, each.id, ids).values()
+                if each.has_streams_assignor or any(kind.library == KAFKA_STREAMS for kind in internal):
+                    yield describe_inputs(each.id, topic, each.topics, counts)
 
-    return {topic: list(filter(None, describe(topic, new))) for topic, new in added.items()}
+    return {topic: list(filter(None, describe(topic))) for topic in added}
 
 
 def _find_brokers_without_commits(client: Client) -> list[int]:
@@ -132,9 +146,16 @@ def _find_readers(client: Client) -> list[_Reader]:
         # A classic group hides its subscriptions during a rebalance, and mostly keeps them.
         is_hidden = group.type == CLASSIC and group.state != "Stable"
         subscribed = set() if not group.members else topics if is_hidden else _list_subscribed(group)
-        may_be_streams = group.type == CLASSIC and (is_hidden or group.assignor == STREAMS_ASSIGNOR)
+        has_streams_assignor = group.type == CLASSIC and group.assignor == STREAMS_ASSIGNOR
         return _Reader(
-            group_id, bool(group.members), topics, subscribed, None, group.topology, may_be_streams, group.hides_topics
+            group_id,
+            bool(group.members),
+            topics,
+            subscribed,
+            topology=group.topology,
+            may_be_classic_streams=is_hidden or has_streams_assignor,
+            hides_topics=group.hides_topics,
+            has_streams_assignor=has_streams_assignor,
         )
 
     # The coordinator of a share group sets the start of new partitions itself.

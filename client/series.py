@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from itertools import batched
+
 import msgspec
 
 from client.addresses import Address
@@ -11,7 +14,7 @@ from client.settings import Settings
 from protocol.apis import SERIES_CLIENT_ID
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.serialization import to_msgpack
-from protocol.extensions.series_call import ReadSeries, SeriesReply
+from protocol.extensions.series_call import ACTIVITY_TOPICS_MAX, POINTS_KEPT, ActivityReply, ReadSeries, SeriesReply
 
 
 def with_series_access(settings: Settings) -> Settings:
@@ -31,3 +34,21 @@ def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply
         return None
     except msgspec.DecodeError as error:
         raise ClientError(f"{broker} sends invalid time series: {error}") from None
+
+
+def ask_activity(client: Client, broker: Address, topics: Collection[str], resolution: int) -> ActivityReply | None:
+    """Like `ask_series`, for the sums of topics over all the time that is kept at a resolution: a day or a week.
+
+    Also returns None for a broker of release 0.10.0.
+    """
+
+    def ask(names: tuple[str, ...]) -> ActivityReply | None:
+        call = ReadSeries(resolution=resolution, count=POINTS_KEPT[resolution], activity_of=names)
+        reply = ask_series(client, broker, call)
+        return None if reply is None else reply.activity
+
+    replies = list(filter(None, client.map(ask, list(batched(topics, ACTIVITY_TOPICS_MAX, strict=False)))))
+    if not replies:
+        return None
+    merged = {name: activity for reply in replies for name, activity in reply.topics.items()}
+    return msgspec.structs.replace(replies[-1], topics=merged)

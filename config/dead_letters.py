@@ -7,6 +7,7 @@ ShareGroupDLQStateManager.validateDlqTopic.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import Final
 
@@ -24,6 +25,13 @@ VALUE_MISSING: Final = f"{HEADER_PREFIX}value.missing"
 
 The header is added only if the share group is configured to copy values. Apache Kafka does not write this header.
 """
+_NAME_WORDS: Final = re.compile(r"(?:^|[-_.])(?:dlt|dlq|dead[-_.]?letters?)(?:[-_.]|$)", re.IGNORECASE)
+"""The alert DeadLettersUnread has the same rule."""
+
+
+def is_named_for_dead_letters(topic: str) -> bool:
+    """Whether a topic has a name as frameworks and people give to dead letter topics, such as `orders.DLT`."""
+    return _NAME_WORDS.search(topic) is not None
 
 
 def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:

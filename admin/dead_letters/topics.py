@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from client.advice import command
 from client.client import Client
 from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, describe_configs
 from client.errors import RefusedError
@@ -27,6 +28,8 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
 
     The share group then gives up on (archives) failed records without writing dead letters.
     """
+    remedy: str | None = None
+    """How to remove the obstacle."""
     has_leaders: bool = True
     refusal: str | None = None
     """If the dead letter topic could not be checked, the reason."""
@@ -47,7 +50,8 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
         """The warnings to print when a command configures this dead letter topic. They say that dead letters will be
         lost, or that the topic could not be checked.
 
-        The command only warns and does not fail, because a missing topic may still be created later.
+        `apply` and `kafka-configs` only warn, because a missing topic may still be created later. `config set group`
+        refuses a topic with an `obstacle`.
         """
         if self.refusal is not None:
             return [f"the dead letter topic {self.topic} cannot be checked: {self.refusal}"]
@@ -83,25 +87,41 @@ def check_topic(client: Client, name: str, planned: PlannedSettings = _UNCHANGED
 
 def _check_topic(client: Client, name: str, planned: PlannedSettings) -> DeadLetterTopic:
     if topic_name_problem(name):
-        return DeadLetterTopic(topic=name, obstacle=f"{name!r} is not a valid name for a topic")
+        return DeadLetterTopic(
+            topic=name, obstacle=f"{name!r} is not a valid name for a topic", remedy="Choose another."
+        )
     feature = describe_features(client).get(SHARE_VERSION)
     level = 0 if feature is None else feature.level
     if level < DEAD_LETTERS_VERSION:
-        return DeadLetterTopic(topic=name, obstacle=f"{SHARE_VERSION} is {level}, and they need {DEAD_LETTERS_VERSION}")
+        upgrade = command("cluster", "upgrade", names=[f"{SHARE_VERSION}={DEAD_LETTERS_VERSION}"])
+        return DeadLetterTopic(
+            topic=name,
+            obstacle=f"{SHARE_VERSION} is {level}, and they need {DEAD_LETTERS_VERSION}",
+            remedy=f"Once all nodes run a release that supports it:\n  {upgrade}",
+        )
     of_broker = {**_describe_rules(client), **planned.cluster}
     prefix, may_create = of_broker.get(PREFIX) or "", _is_true(of_broker.get(AUTO_CREATE))
     if obstacle := problem_with_topic(name, prefix, may_create=True, is_enabled=True):
-        return DeadLetterTopic(topic=name, obstacle=obstacle)
+        remedy = f"Choose a name such as {prefix}{name.removeprefix(prefix).lstrip('_')}."
+        return DeadLetterTopic(topic=name, obstacle=obstacle, remedy=remedy)
     partitions = leaders(client, [name])
     of_topic = _describe(client, Resource(TOPIC, name), ENABLE, _POLICY) if partitions else {}
     of_topic.update(planned.topic or {})
     is_enabled = _is_true(of_topic.get(ENABLE)) if partitions or planned.topic is not None else None
+    obstacle = problem_with_topic(name, prefix, may_create=may_create, is_enabled=is_enabled)
     return DeadLetterTopic(
         topic=name,
-        obstacle=problem_with_topic(name, prefix, may_create=may_create, is_enabled=is_enabled),
+        obstacle=obstacle,
+        remedy=obstacle and _advise_enabling(name, exists=bool(partitions)),
         has_leaders=None not in partitions.values(),
         is_compacted="compact" in (of_topic.get(_POLICY) or ""),
     )
+
+
+def _advise_enabling(name: str, *, exists: bool) -> str:
+    if exists:
+        return f"To enable the topic:\n  {command('config', 'set', 'topic', names=[name, f'{ENABLE}=true'])}"
+    return f"To create the topic:\n  {command('topic', 'create', '-c', f'{ENABLE}=true', names=[name])}"
 
 
 def _describe_rules(client: Client) -> dict[str, str | None]:

@@ -7,6 +7,7 @@ from enum import Enum
 from typing import Final, NamedTuple
 
 from admin.effects.readers import Reader, Readers
+from admin.effects.usage import Usage
 from client.groups import SHARE
 from common.listing import NAMED_MAX, some_of
 from common.quantities import pluralize, size_text
@@ -87,6 +88,8 @@ class TopicDeletion(NamedTuple):
     unread: Sequence[Unread]
     """The readers that have not read all of those records. The one that misses most comes first."""
     is_compacted: bool = False
+    usage: Usage | None = None
+    """Set if the topic itself is deleted, which also affects the groups that have read everything."""
 
     @property
     def records(self) -> int:
@@ -101,6 +104,8 @@ class TopicDeletion(NamedTuple):
         for reason in dict.fromkeys(self.unknown.values()):
             partitions = some_of(key for key, each in sorted(self.unknown.items()) if each == reason)
             yield f"It is unknown how many records of {partitions} this deletes: {reason}."
+        if self.usage is not None:
+            yield from self.usage.describe()
 
     def _describe_losses(self) -> str:
         rules = list(dict.fromkeys(each.rule for each in self.losses))
@@ -121,6 +126,7 @@ class TopicDeletion(NamedTuple):
             **_count(self.losses, {})._asdict(),
             "unread": [each._asdict() for each in self.unread],
             "unknown_partitions": sorted(each.partition for each in self.unknown),
+            **({} if self.usage is None else self.usage.to_json()),
         }
 
 
@@ -139,6 +145,9 @@ class Deletions(NamedTuple):
     @property
     def needs_confirmation(self) -> bool:
         return bool(self.topics) or self.may_hide_topics
+
+    def with_usage(self, usage: Mapping[str, Usage]) -> Deletions:
+        return self._replace(topics=[each._replace(usage=usage.get(each.topic)) for each in self.topics])
 
     def describe(self) -> list[str]:
         """Returns a few sentences, however many topics and groups there are."""
@@ -169,6 +178,9 @@ def _summarize(topics: Sequence[TopicDeletion]) -> Iterator[str]:
     yield f"It also deletes about {amount} of {pluralize(len(topics), 'more topic')}."
     if groups := sorted({each.group for topic in topics for each in topic.unread}):
         yield f"Some of those are unread by {some_of(groups)}."
+    usages = [each.usage for each in topics if each.usage is not None]
+    if groups := sorted({group for usage in usages for group in (*usage.running, *usage.others)}):
+        yield f"Those topics are read by {some_of(groups)}."
     if unknown := [each.topic for each in topics if each.unknown]:
         yield f"It is unknown how many records of {some_of(unknown)} this deletes."
 

@@ -9,7 +9,9 @@ from typing import Final, NamedTuple
 from admin.effects.deletions import Cause, DeletedRange, Deletions, Rule, count_deletions
 from admin.effects.logs import LogReader
 from admin.effects.readers import TIMEOUT_S, Readers, find_readers
+from admin.effects.usage import list_usage
 from admin.protection import check_segment_list, describe_protection, list_protected
+from admin.topic_activity import find_activity
 from client.advice import command
 from client.client import Client
 from client.cluster import has_cluster_permission
@@ -39,7 +41,9 @@ def predict_topic_deletion(client: Client, topics: Collection[str]) -> Deletions
     logs = reader.read_offsets(leaders(client, topics))
     losses = [DeletedRange(key, Rule(Cause.TOPIC), log.start, log.stop, log.stop) for key, log in logs.items()]
     compacted = _select_compacted(_read_settings(client, topics))
-    deletions = count_deletions(losses, reader.unknown, find_readers(client, topics), compacted)
+    readers = find_readers(client, topics, with_members=True)
+    usage = list_usage(readers, find_activity(client, topics))
+    deletions = count_deletions(losses, reader.unknown, readers, compacted).with_usage(usage)
     if not _creates_topics(client):
         return deletions
     return deletions._replace(notes=[f"A running client can create a deleted topic again, because of {_AUTO_CREATE}."])
@@ -134,6 +138,13 @@ def _find_obstacle(topic: str, values: Mapping[str, str | None]) -> str | None:
         "A compacted topic cannot be trimmed or emptied. Delete single keys with tombstones, or allow trimming, "
         f"which also turns on the topic's retention:\n  {allow}"
     )
+
+
+def read_compaction(client: Client, topics: Collection[str]) -> dict[str, bool]:
+    """Returns whether each topic is compacted, except for those whose settings the login may not read."""
+    settings = _read_settings(client, topics)
+    compacted = _select_compacted(settings)
+    return {topic: topic in compacted for topic in settings}
 
 
 def _read_settings(client: Client, topics: Collection[str]) -> dict[str, dict[str, str | None]]:

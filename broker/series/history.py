@@ -9,7 +9,7 @@ its counts are added up.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 from typing import Final
 
@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from broker.series.period_values import PeriodValues, merge_periods
-from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
+from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX, TopicValues
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
@@ -105,6 +105,8 @@ class SeriesHistory:
         self.open_minute = 0
         """The number of the minute that is being counted now. The next sample completes that minute."""
         self.is_loading = False
+        self.read_unsampled: Callable[[str], TopicValues] = lambda topic: TopicValues(0, 0, 0, 0)
+        """Returns a topic's traffic since the last sample, once a recorder has started."""
         self._rings: dict[int, dict[int, PeriodValues]] = {each: {} for each in POINTS_KEPT}
 
     def __iter__(self) -> Iterator[PeriodValues]:

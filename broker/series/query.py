@@ -8,6 +8,7 @@ from array import array
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from itertools import compress
 
+from broker.series.activity import read_activity
 from broker.series.history import TIMING_TOLERANCE, Names, SeriesHistory
 from broker.series.period_values import GROUP_RULES, OTHERS, TOPIC_RULES, PeriodValues, Table, hash_name
 from protocol.acls import CLUSTER_NAME, ResourceType
@@ -102,6 +103,10 @@ def read_series(
         is_loading=history.is_loading,
         starts_ms=[each for each in catalog.starts_ms if each >= numbers.start * step_ms],
     )
+    if call.activity_of:
+        allowed = [name for name in call.activity_of if may_describe(ResourceType.TOPIC, name)]
+        reply.activity = yield from read_activity(history, call, allowed, now_ms)
+        return reply
     topics = _RowFilter(ResourceType.TOPIC, call.name, may_describe) if call.with_topics else None
     groups = _RowFilter(ResourceType.GROUP, call.name, may_describe) if call.with_groups else None
     if topics:

@@ -42,6 +42,7 @@ class SeriesRecorder:
         to record is the one from 12:01.
         """
         self._load_timer = None if persister is None else self._loop.call_later(LOAD_DELAY_S, persister.load)
+        history.read_unsampled = sampler.read_unsampled
         history.catalog = Catalog(starts_ms=(clock.wall_ms(),))
         self._schedule(clock.wall_ms() // history.interval_ms)
 

@@ -14,13 +14,14 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Generator, Iterator
 from operator import ne, sub
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
 from broker.series.history import Catalog
 from broker.series.period_values import GROUP_RULES, TOPIC_RULES, PeriodValues
 from broker.series.selection import Candidate, RowSelector
+from config.dead_letters import is_named_for_dead_letters
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.extensions.series_call import MINUTES, NodeValues, TopicValues
 
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from broker.lag.monitor import LagMonitor
     from broker.metadata.image import MetadataImage
     from broker.replication.replica_manager import ReplicaManager
+
+_NO_COUNTS: Final = (0, 0, 0, 0)
 
 
 class _Leaderships:
@@ -104,6 +107,14 @@ class SeriesSampler:
         )
         return period, Catalog(topic_names, group_names)
 
+    def read_unsampled(self, topic: str) -> TopicValues:
+        """Returns a topic's traffic since the last sample, without its size."""
+        stats = self._replicas.topics_stats.by_name.get(topic)
+        if stats is None:
+            return TopicValues(0, 0, 0, 0)
+        records, written, read, _ = map(sub, _read_counts(stats), self._counts.get(stats, _NO_COUNTS), strict=False)
+        return TopicValues(records, written, read, 0)
+
     def _read_leaderships(self, image: MetadataImage, led: _Leaderships) -> Iterator[None]:
         has_peers = len(image.cluster.brokers) > 1
         for name, topic in image.topics.by_name.items():
@@ -137,15 +148,19 @@ class SeriesSampler:
             found[name] = Candidate(TopicValues(0, 0, 0, size), 0)
             yield
         for name, stats in [*topics_stats.take_forgotten(), *topics_stats.by_name.items()]:
-            consumed = stats.bytes_out - stats.debugging_bytes_out
-            counts[stats] = stats.messages_in, stats.bytes_in, consumed, stats.replication_bytes_in
-            records, written, read, copied = map(
-                sub, counts[stats], self._counts.get(stats, (0, 0, 0, 0)), strict=False
-            )
+            counts[stats] = _read_counts(stats)
+            records, written, read, copied = map(sub, counts[stats], self._counts.get(stats, _NO_COUNTS), strict=False)
             new = Candidate(TopicValues(records, written, read, 0), written + read + copied)
             if (known := found.get(name)) is not None:
                 new = Candidate(TOPIC_RULES.add(known.row, new.row), known.activity + new.activity)
+            if records and is_named_for_dead_letters(name):  # `doctor` must see even one among many busy topics.
+                new = new._replace(is_preferred=True)
             found[name] = new
             yield
         self._counts = counts
         return found
+
+
+def _read_counts(stats: TopicStats) -> tuple[int, ...]:
+    consumed = stats.bytes_out - stats.debugging_bytes_out
+    return stats.messages_in, stats.bytes_in, consumed, stats.replication_bytes_in

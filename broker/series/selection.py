@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Generator, Mapping
 from heapq import heappush, heappushpop
 from typing import Final, NamedTuple
@@ -29,6 +30,8 @@ class Candidate(NamedTuple):
     activity: float
     topics: frozenset[str] = frozenset()
     """The topics that the group reads. Empty if the candidate is a topic."""
+    is_preferred: bool = False
+    """Whether the candidate comes before all others in this sample, whatever its score."""
 
 
 class RowSelector:
@@ -48,7 +51,8 @@ class RowSelector:
             if len(name) <= NAME_CHARACTERS_MAX:
                 has_series = name in self._ids
                 push = heappush if len(best) < self._rules.rows_max else heappushpop
-                push(best, (score * REPLACEMENT_FACTOR if has_series else score, has_series, name))
+                rank = score * REPLACEMENT_FACTOR if has_series else score
+                push(best, (math.inf if each.is_preferred else rank, has_series, name))
             yield
         self._scores = scores
         self._ids = {name: self._ids.get(name) or hash_name(name) for *_, name in best}

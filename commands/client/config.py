@@ -59,6 +59,10 @@ def add(parser: argparse.ArgumentParser) -> None:
                 add_dry_run(each)
                 if kind == "topic":
                     add_force(each)
+                elif (verb, kind) == ("set", "group"):
+                    each.add_argument("--force", action="store_true", help="allow a dead letter topic that cannot work")
+                else:
+                    each.set_defaults(force=False)
 
 
 def _run_get(options: argparse.Namespace) -> int:

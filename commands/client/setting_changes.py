@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 
 from admin.effects.settings import predict_settings, select_deleting
 from admin.ineffective_settings import find_ineffective_changes
-from admin.setting_guards import find_refusals
+from admin.setting_guards import find_dead_letter_refusals, find_refusals
 from admin.settings import config_error_hints
 from admin.topic_changes import check_compaction
 from client.client import Client
@@ -26,10 +27,12 @@ def change_settings(
     kind: str,
     resources: Sequence[Resource],
     values: Mapping[str, str | None],
+    details: Mapping[str, object] = MappingProxyType({}),
 ) -> list[Resource]:
     """Gives the resources the `values`, of which None removes a setting. Asks first if that deletes records.
 
     Returns the resources that were changed, or that would be in a dry run. The others are reported to `attempts`.
+    `details` has further fields for the JSON of a dry run.
     """
 
     def drop_refused(chosen: Sequence[Resource], errors: Mapping[Resource, RefusedError]) -> list[Resource]:
@@ -45,6 +48,8 @@ def change_settings(
     if kind == "topic":
         refusals = find_refusals(client, [each.name for each in resources], values, is_forced=options.force)
         resources = drop_refused(resources, {Resource(TOPIC, name): error for name, error in refusals.items()})
+    elif kind == "group" and not options.force:
+        resources = drop_refused(resources, find_dead_letter_refusals(client, resources, values))
     # Nobody should be asked about a change that the cluster then rejects.
     if options.dry_run or (not options.yes and select_deleting(dict.fromkeys(resources, values))):
         resources = alter(resources, validate_only=True)
@@ -59,7 +64,7 @@ def change_settings(
             problems[name].append(warning)
     question = f"Change the settings of {'the cluster' if kind == 'cluster' else describe_names(names, kind)}?"
     changes = dict.fromkeys(resources, values)
-    if review_deletions(client, options, lambda: predict_settings(client, changes), question):
+    if review_deletions(client, options, lambda: predict_settings(client, changes)._replace(details=details), question):
         resources = alter(resources, validate_only=False)
     warn(*(problem for each in resources for problem in problems[each.name]))
     return list(resources)

@@ -15,7 +15,6 @@ from client.topics import (
     NewTopic,
     Partition,
     Topic,
-    add_partitions,
     all_topics,
     create_topic,
     describe_topics,
@@ -23,7 +22,7 @@ from client.topics import (
 )
 from commands.arguments import add_action, add_actions, add_names, client_of, output_format, usage_error
 from commands.client.attempts import Attempts
-from commands.client.deletions import add_dry_run, add_force, show_dry_run
+from commands.client.deletions import add_dry_run, add_force
 from commands.client.replay_options import add_topic_replay
 from commands.client.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.rows import Column, Row, show, show_details, warn
@@ -47,7 +46,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     add_names(listing, "topic", f"{_NAMES} (default: all)", count="*")
     listing.add_argument("--internal", action="store_true", help="include internal topics")
 
-    describe = add_action(actions, "describe", _run_describe, "show topics with their partitions and settings")
+    describe = add_action(actions, "describe", _run_describe, "show topics with their groups, partitions and settings")
     add_names(describe, "topic", f"{_NAMES} (default: all)", count="*")
 
     create = add_action(actions, "create", _run_create, "create topics")
@@ -169,11 +168,14 @@ _TIERED_PARTITIONS = (
 
 
 def _run_describe(options: argparse.Namespace) -> int:
+    from commands.client.topic_usage import USAGE_COLUMNS
+
     with client_of(options) as client:
         rows = list(_topic_rows(client, describe_topics(client, _find_topics(client, options.names))))
     is_tiered = any("remote_bytes" in row for row in rows)
     facts, partitions = (_TIERED_FACTS, _TIERED_PARTITIONS) if is_tiered else (_FACTS, _PARTITIONS)
-    show_details(rows, facts, {"settings": ENTRY_COLUMNS, "partitions": partitions}, output_format(options))
+    lists = {"settings": ENTRY_COLUMNS, "partitions": partitions}
+    show_details(rows, (*facts, *USAGE_COLUMNS), lists, output_format(options))
     return OK
 
 
@@ -205,6 +207,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     from client.log_dirs import leader_sizes
     from client.partial_reader import PartialReader
     from client.tiered_storage import tiered_partitions
+    from commands.client.topic_usage import read_usage_fields
     from protocol.constants import EARLIEST, LATEST
 
     leaders = {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
@@ -213,6 +216,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     leaders = {key: leader for key, leader in leaders.items() if leader not in reader.failed_brokers}
     sizes = leader_sizes(client, leaders)
     configs = _readable_settings(client, [topic.name for topic in topics])
+    usage = read_usage_fields(client, [topic.name for topic in topics], reader.failed_brokers)
     tiered_topics = {
         name
         for name, entries in configs.items()
@@ -252,6 +256,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
             "records": sum(end[key].offset - first[key].offset for key in keys) if is_known else None,
             "bytes": sum(sizes[key] for key in keys) if has_sizes else None,
             **(remote_total(keys) if topic.name in tiered_topics else {}),
+            **usage[topic.name],
             "settings": entry_rows(own) if topic.name in configs else None,
             "partitions": [partition_row(topic.name, each) for each in topic.partitions],
         }
@@ -291,52 +296,15 @@ def _run_create(options: argparse.Namespace) -> int:
 
 
 def _run_alter(options: argparse.Namespace) -> int:
-    from admin.effects.deletions import Deletions
-    from admin.topic_changes import check_added_partitions
-    from client.configs import TOPIC, Resource
-    from commands.client.setting_changes import change_settings
+    from commands.client.topic_alter import alter
 
     settings = dict(options.settings)
     if not (settings or options.unset or options.partitions is not None):
         usage_error(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
     if both := settings.keys() & options.unset:
         usage_error(options, f"{some_of(sorted(both))} cannot be both set and unset")
-    attempts = Attempts()
     with client_of(options) as client:
-        names = _find_topics(client, options.names)
-        at_risk = check_added_partitions(client, _list_new_partitions(client, names, options.partitions))
-        if values := {**settings, **dict.fromkeys(options.unset)}:
-            resources = [Resource(TOPIC, name) for name in names]
-            names = [each.name for each in change_settings(client, options, attempts, "topic", resources, values)]
-        elif options.dry_run:
-            show_dry_run(Deletions(), options)
-
-        def grow(name: str) -> list[str]:
-            warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))
-            add_partitions(client, {name: options.partitions}, validate_only=options.dry_run)
-            return [name]
-
-        if options.partitions is not None:
-            grown: list[str] = []
-            try:
-                grown = attempts.run_each(client, grow, names)
-            finally:
-                left = [name for name in names if name not in grown]
-                if left and values and not options.dry_run:
-                    warn(f"the settings of {some_of(left)} were changed; only adding partitions did not complete")
-            names = grown
-    if not options.dry_run:
-        rows = ({"topic": name, "result": "changed"} for name in names)
-        show(rows, (Column("topic"), Column("result")), output_format(options))
-    return attempts.code
-
-
-def _list_new_partitions(client: Client, names: Collection[str], count: int | None) -> dict[str, range]:
-    """Returns, by topic name, the partition numbers that would be added if the topic grew to `count` partitions."""
-    if count is None:
-        return {}
-    topics = [each for each in all_topics(client) if each.name in names]
-    return {each.name: new for each in topics if (new := range(len(each.partitions), count))}
+        return alter(client, _find_topics(client, options.names), {**settings, **dict.fromkeys(options.unset)}, options)
 
 
 def _run_delete(options: argparse.Namespace) -> int:

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from admin.effects.partitions import predict_moved_keys
 from admin.settings import SOURCES, config_error_hints, key_table, without_listener
 from admin.topic_changes import check_added_partitions
 from client.client import ANYONE, Client
@@ -319,8 +320,10 @@ class TopicPlanner:
                 if outcome:
                     added[name] = range(len(self._existing[name].partitions), self._wanted.topics[name].partitions or 0)
         self._plan.steps += self._together(steps)
+        moved = {each.topic: list(each.describe()) for each in predict_moved_keys(self._client, added)}
         for name, warnings in check_added_partitions(self._client, added).items():
-            self._plan.warnings += [f"{self._wanted.topics[name].place}: topic {name}: {each}" for each in warnings]
+            place = self._wanted.topics[name].place
+            self._plan.warnings += [f"{place}: topic {name}: {each}" for each in (*moved.get(name, ()), *warnings)]
 
     def _has_size(self, name: str, replicas: set[int]) -> bool:
         topic, count = self._wanted.topics[name], len(self._existing[name].partitions)

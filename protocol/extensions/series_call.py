@@ -23,6 +23,8 @@ GROUPS_MAX: Final = 250
 The remaining groups share one time series, which has the sum of their lags. `TOPICS_MAX` is the same kind of limit for
 topics.
 """
+ACTIVITY_TOPICS_MAX: Final = 200
+"""The most topics in `ReadSeries.activity_of`. With the longest names, such a call still fits its size limit."""
 
 
 class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -34,6 +36,8 @@ class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     with_node: bool = False
     name: str | None = None
     """If set, only the topic or group with this name is returned. None requests all of them."""
+    activity_of: tuple[str, ...] = ()
+    """Topics to sum up in `SeriesReply.activity`. The reply then has no points."""
 
 
 class NodeValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -115,6 +119,24 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     """The ids of the brokers that were seen to be fenced at least once during the point's interval."""
 
 
+class TopicActivity(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """What one broker has recorded of a topic. Each time is the end of the point that has the write or read."""
+
+    records_written: int = 0
+    last_written_ms: int | None = None
+    last_read_ms: int | None = None
+    is_partial: bool = False
+    """Whether some of its traffic may be hidden in the total of the topics without their own series."""
+
+
+class ActivityReply(msgspec.Struct, kw_only=True):
+    now_ms: int
+    since_ms: int
+    """The time from which the reply is complete: the start of the requested range, or of the broker's history."""
+    topics: dict[str, TopicActivity]
+    """The requested topics that the caller may describe."""
+
+
 class SeriesReply(msgspec.Struct, kw_only=True):
     step_ms: int
     newest: int
@@ -159,3 +181,5 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     that point's interval, the group read a topic that the caller may not describe.
     """
     points: list[SeriesPoint] = []
+    activity: ActivityReply | None = None
+    """None if it was not requested. Release 0.10.0 ignores that request."""

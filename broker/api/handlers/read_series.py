@@ -15,7 +15,7 @@ from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import decode_call
 from protocol.extensions.serialization import to_msgpack
-from protocol.extensions.series_call import POINTS_KEPT, ReadSeries
+from protocol.extensions.series_call import ACTIVITY_TOPICS_MAX, POINTS_KEPT, ReadSeries
 
 
 async def handle_call(data: bytes, context: RequestContext) -> bytes:
@@ -25,6 +25,8 @@ async def handle_call(data: bytes, context: RequestContext) -> bytes:
     call = decode_call(data, ReadSeries)
     if call.resolution not in POINTS_KEPT:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"there are no series with the resolution {call.resolution}")
+    if len(call.activity_of) > ACTIVITY_TOPICS_MAX:
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"a call can name at most {ACTIVITY_TOPICS_MAX} topics")
 
     @cache
     def may_describe(resource: ResourceType, name: str | None) -> bool:

@@ -34,7 +34,7 @@ def test_each_change_is_logged_once_with_its_sender_and_without_secrets(tmp_path
         new_queue(client, "workers", "orders")
         commit(client, "ordinary", {TopicPartition("orders", 0): 1})
         for line in (
-            "topic alter orders -p 2",
+            "topic alter orders -p 2 -y",
             "config set topic orders segment.ms=600000",
             "config set topic orders segment.ms=600000",
             "topic alter orders --unset segment.ms --unset flush.ms -c retention.ms=-1",

@@ -103,8 +103,8 @@ def test_a_queue_shows_why_its_dead_letter_topic_takes_no_records(run: Commands,
     new_queue(client, "mailers", "mails")
     assert "dead letter" not in explained()
     key = "errors.deadletterqueue"
-    after(f"config set group mailers {key}.topic.name=failed", "because 'failed' does not begin with 'dlq.'")
-    after(f"config set group mailers {key}.topic.name=dlq.mails", "because 'dlq.mails' does not exist")
+    after(f"config set group mailers {key}.topic.name=failed --force", "because 'failed' does not begin with 'dlq.'")
+    after(f"config set group mailers {key}.topic.name=dlq.mails --force", "because 'dlq.mails' does not exist")
     after("topic create dlq.mails", f"because topic dlq.mails does not set {key}.group.enable=true")
     after(f"config set topic dlq.mails {key}.group.enable=true", "go to the dead letter topic dlq.mails.")
     named = f"config set group mailers {key}.topic.name=dlq.mails"

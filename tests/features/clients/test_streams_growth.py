@@ -83,7 +83,8 @@ def test_a_stopped_application_is_named_only_once_a_topic_outgrows_its_largest_i
     )
     start(client, f"{topic}-app", 4, part).leave()
     assert grow(run, topic, 4) == [] and "cannot run" not in explain(run, f"{topic}-app")
-    assert "which has 4" in grow(run, topic, 5)[0]
+    stopping, other_inputs = grow(run, topic, 5)
+    assert "which has 4" in stopping and other_inputs.endswith(f"joins them with this topic: {topic}-large (4)")
 
 
 def test_an_application_without_state_is_not_named(run, client, topic):
@@ -112,4 +113,10 @@ def test_a_classic_application_is_recognized_by_its_internal_topics(node, run, t
         wait_until(lambda: consumer.poll(0.05) is None and consumer.assignment())
         consumer.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
         (warning,) = grow(run, topic, 3)
+    run.text(f"topic create {topic}-rates -p 3")
+    for group in ("app", "app-eu"):
+        run.text(f"group seek {topic}-{group} -t {topic}-rates --to start -y")
+    (other_inputs,) = (each for each in grow(run, topic, 4) if "other inputs" in each)
+    assert f"{topic}-app-eu has" in other_inputs and other_inputs.endswith(f"{topic}-rates (3)")
+    assert "other inputs" not in str(grow(run, f"{topic} {topic}-rates", 5))
     assert f"application {topic}-app-eu may stop" in warning and f"{topic}-app-eu-sums-changelog" in warning

@@ -181,3 +181,13 @@ def test_the_finish_of_a_migration_gets_the_same_question(served, tmp_path, monk
             said, confirm = ask_command(commands, f"{migrate} --finish", topic)
             assert said == (sentences or None)
             confirm()
+
+
+def test_the_console_says_what_added_partitions_do_and_who_reads_a_topic(served):
+    add_topic(served, "grown", COMPACTED)
+    (effect,) = Commands(served.bootstrap).rows("topic alter grown -p 2 --dry-run")
+    sentences = effect["moved_keys"][0]["sentences"]
+    page = unescape(open_form(served.app, "/topics/grown/extend").page.text)
+    assert len(sentences) == 3 and all(each in page for each in sentences)
+    page = open_form(served.app, "/topics/grown/delete").page.text
+    assert "stopped or use assign(): billing." in page and "Last write: " in page

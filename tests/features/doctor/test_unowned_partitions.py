@@ -31,7 +31,7 @@ def test_the_note_comes_and_goes_with_a_partition_without_an_owner(tmp_path, mon
 
         run.text("topic create orders")
         run_static_member(1)
-        run.text("topic alter orders -p 2")
+        run.text("topic alter orders -p 2 -y")
         assert find_notes() == []
         monkeypatch.setattr(unowned_partitions, "UNOWNED_S", 0)
         (note,) = wait_until(find_notes)

@@ -119,7 +119,7 @@ def test_partitions_are_added(app):
     )
     app.run.text(f"group seek {app.name}-nightly -t {app.name} --to start -y")
     app.start_all(CLASSIC)
-    assert f"the group {app.name}-nightly (stopped" in app.run.run(alter).errors
+    assert f"the group {app.name}-nightly (stopped" in app.run.run(f"{alter} -y").errors
     app.write(partitions=[4, 5])
     app.settle(6)
     assert [(row["partition"], row["new_offset"]) for row in app.run.rows(seek)] == [(4, 0), (5, 0)]

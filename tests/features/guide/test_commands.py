@@ -85,7 +85,7 @@ def test_the_commands_for_troubleshooting(shell):
 def run_page(shell, page):
     """Runs each line of the page's examples, and confirms the questions."""
     for line in "".join(re.findall(r"^```sh\n(.*?)^```", PAGES[page].read_text(), re.M | re.S)).splitlines():
-        shell.run(re.sub(r"(topic (trim|delete)|group (seek|delete)) ", r"\1 -y ", line))
+        shell.run(re.sub(r"(topic (alter|trim|delete)|group (seek|delete)) ", r"\1 -y ", line))
 
 
 @pytest.mark.extended

@@ -85,7 +85,7 @@ def test_a_topic_moves_with_its_groups(old, new):
     new.kill()
     new.check_files()
     new.start()
-    Commands(old.bootstrap).text("topic alter orders -p 3")
+    Commands(old.bootstrap).text("topic alter orders -p 3 -y")
     write_transactions(old.bootstrap, "orders", "later", partitions=3)
     assert migrate(old, new, "orders --finish")[0]["state"] == "writable"
     assert migrate(old, new, "orders --check")[0]["records"] == 234

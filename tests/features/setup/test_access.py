@@ -158,10 +158,10 @@ def test_application_has_dead_letters_and_replays_only_its_own(node):
         assert "No right" in node.refuse("produce", topic, "{}", *AS_SHOP)
 
     change = ("config", "set", "group", "shop.workers")
-    assert "does not exist" in node.run(*change, f"{TOPIC_NAME}=shop.typo", *AS_SHOP).stderr
+    assert "does not exist" in node.refuse(*change, f"{TOPIC_NAME}=shop.typo", *AS_SHOP)
     foreign = f"{TOPIC_NAME}=reports.dlq"
     assert "No right to write topic reports.dlq" in node.refuse(*change, foreign, *AS_SHOP)
-    node.run(*change, foreign)
+    node.run(*change, foreign, "--force")
     assert "cannot be checked" in node.run(*change, foreign, *AS_SHOP).stderr
 
 

@@ -108,14 +108,16 @@ def test_a_change_asks_if_it_deletes_records_now():
             ),
             ("topic trim orders --before 28", "This deletes 28 records of orders.", "billing has not read 3 of them."),
             ("topic trim orders --before 0", NOTHING),
-            (
-                "topic delete orders",
-                "This deletes the topic orders with 40 records.",
-                all_unread,
-                "A running client can create a deleted topic again, because of auto.create.topics.enable.",
-            ),
         ):
             await check_question(cluster, line, *sentences)
+        *first, last_use, last = (await predict(cluster, "topic delete orders"))["sentences"]
+        assert first == [
+            "This deletes the topic orders with 40 records.",
+            all_unread,
+            "Groups with offsets in it that are stopped or use assign(): audit, billing.",
+        ]
+        assert last_use.startswith("Last write: in the last 2 minutes.")
+        assert last == "A running client can create a deleted topic again, because of auto.create.topics.enable."
         await asyncio.sleep(10)
         assert (await predict(cluster, "topic trim orders --before end"))["records"] == 40, "nothing was deleted"
         done = await run(cluster, "config set topic orders retention.ms=6m flush.ms=soon")
