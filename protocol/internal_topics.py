@@ -20,6 +20,7 @@ from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_
 REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
 MIGRATIONS_TOPIC: Final = "__barnabas_migrations"
 REPLAYS_TOPIC: Final = "_barnabas_replays"
+REPLAYS_SUFFIX: Final = "-barnabas-replays"
 REGISTRY_GROUP_ID: Final = "schema-registry"
 SCHEMAS_TOPIC: Final = "_schemas"
 SCHEMAS_PRODUCER_ID: Final = 1 << 62

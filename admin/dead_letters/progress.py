@@ -32,12 +32,11 @@ from client.topics import NewTopic, create_replicated_topic
 from protocol.constants import NO_EPOCH
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, uuid_to_string
-from protocol.internal_topics import REPLAYS_TOPIC
+from protocol.internal_topics import REPLAYS_SUFFIX, REPLAYS_TOPIC
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
-PROGRESS_SUFFIX: Final = "-barnabas-replays"
 RANGES_MAX: Final = 1000
 """The most ranges that a partition's main record holds. Replaying every second letter makes a range for each."""
 BLOCK_OFFSETS: Final = 4096
@@ -103,7 +102,7 @@ def name_progress_topic(owner: str) -> str:
     name = re.sub(r"[^a-zA-Z0-9.-]", "_", owner)[:_NAME_CHARACTERS_MAX]
     if name != owner.lower() or "_" in name:
         name += "-" + sha256(owner.encode("utf-8", "surrogateescape")).hexdigest()[:8]
-    return name + PROGRESS_SUFFIX
+    return name + REPLAYS_SUFFIX
 
 
 class ReplayProgress:

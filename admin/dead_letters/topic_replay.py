@@ -15,7 +15,6 @@ from typing import Final, NamedTuple, override
 
 from admin.dead_letters.headers import Failure, read_failure, remove_framework_headers
 from admin.dead_letters.log import DeadLetterLog
-from admin.dead_letters.progress import PROGRESS_SUFFIX
 from admin.dead_letters.replay import ANY_TIME, BaseReplay, Origin, Resend, TimeRange
 from admin.stream_topics import classify
 from client.errors import RefusedError
@@ -25,7 +24,7 @@ from client.producer import NewRecord
 from protocol.constants import LATEST
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
-from protocol.internal_topics import INTERNAL_TOPICS, REPLAYS_TOPIC
+from protocol.internal_topics import INTERNAL_TOPICS, REPLAYS_SUFFIX, REPLAYS_TOPIC
 from protocol.records.record import Record
 
 KINDS_MAX: Final = 100
@@ -151,7 +150,7 @@ class TopicReplay(BaseReplay[FrameworkLetter]):
     def _check_topic(self, topic: str) -> str | None:
         if (internal := classify(topic)) is not None:
             return f"{topic} is a {internal.role} topic of {internal.library}, which only its application may write"
-        if topic in INTERNAL_TOPICS or topic == REPLAYS_TOPIC or topic.endswith(PROGRESS_SUFFIX):
+        if topic in INTERNAL_TOPICS or topic == REPLAYS_TOPIC or topic.endswith(REPLAYS_SUFFIX):
             return f"{topic} is an internal topic"
         if topic == self._log.topic:
             return f"{topic} is the dead letter topic itself"

@@ -70,6 +70,7 @@ from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
 from client.topics import ask_metadata, describe_topics
 from common.times import now_ms
+from config.dead_letters import is_named_for_dead_letters
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from config.single_node import CLUSTER_ID_KEY
 from protocol.constants import MAX_TIMESTAMP
@@ -147,7 +148,7 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 22
+    STEPS: Final = 23
 
     def run(self, *, reads_rebalances: bool = True, stable_topics: StableTopics | None = None) -> Snapshot:
         """Collects and returns the snapshot.
@@ -219,6 +220,7 @@ class SnapshotCollector:
             "progress of groups": lambda part: self._ask_lags(clients, part),
             "tasks of Kafka Connect": lambda _: collect_failed_tasks(clients, snapshot),
             "dead letter topics": lambda _: self._check_dead_letter_topics(clients),
+            "unread dead letters": lambda part: self._ask_unread_dead_letters(clients, part),
         }
         for done, (name, ask) in enumerate(parts.items()):
             self._progress(done + 1)
@@ -417,13 +419,19 @@ class SnapshotCollector:
         reader = PartialReader(client)
         reader.failed_brokers = silent_brokers
         groups = [each.id for each in reader.groups(types=[SHARE])]
-        names = topics_of_groups(client, groups[:TOPICS_LOOKED_UP_MAX])
+        names = self.snapshot.dead_letter_topics = topics_of_groups(client, groups[:TOPICS_LOOKED_UP_MAX])
         checked = client.map_by_key(partial(check_topic, client), set(names.values()))
         for group, name in names.items():
             if problem := checked[name].problem:
                 self.snapshot.dead_letter_problems[group] = problem
             elif refusal := checked[name].refusal:
                 self.snapshot.unknown[f"dead letter topic {name}"] = refusal
+
+    def _ask_unread_dead_letters(self, clients: BrokerClients, part: str) -> None:
+        if named := [each.name for each in self.snapshot.topics if is_named_for_dead_letters(each.name)]:
+            from admin.diagnosis.unread_dead_letters import collect_unread_dead_letters
+
+            collect_unread_dead_letters(clients, self.snapshot, part, named)
 
     def _begin_access_check(self, clients: BrokerClients, part: str) -> None:
         """Starts checking the client listeners and schema registries.

@@ -44,7 +44,7 @@ class Finding(NamedTuple):
     topic: str | None = None
     """The name of the topic that the finding is about.
 
-    It is set only for one kind of problem: a topic that is less durable than the cluster's default.
+    It is set only for a topic that is less durable than the cluster's default, and for one with unread dead letters.
     """
     tracked_as: Kind | None = None
     """The kind under which `doctor --watch` tracks this finding, if it differs from `kind`.

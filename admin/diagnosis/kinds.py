@@ -461,6 +461,16 @@ CONNECT_TASK_FAILED: Final = _declare(
     headline="a connector's task has failed",
     why_no_alert="Nodes do not read Connect's topics. Its workers have a metric for failed tasks.",
 )
+DEAD_LETTERS_UNREAD: Final = _declare(
+    "dead-letters-unread",
+    Area.APPLICATIONS,
+    Urgency.SENT_NOTE,
+    "A [dead letter topic](../fix/lag.md#dead-letters-that-nobody-reads) has received records within a day, and no "
+    "running group reads it.",
+    impact=Impact.APPLICATION,
+    headline="nobody reads an application's dead letters",
+    alerts="DeadLettersUnread",
+)
 GROUP_BLOCKED: Final = _declare(
     "group-blocked",
     Area.APPLICATIONS,

@@ -397,6 +397,17 @@ class FailedTask(Struct):
     """The exception's class. Its message is never stored, because it can contain passwords."""
 
 
+class UnreadDeadLetters(Struct):
+    """A dead letter topic that no running group reads."""
+
+    topic: str
+    records: int
+    """The records that it has received within a day."""
+    is_lower_bound: bool = False
+    may_hide_groups: bool = False
+    """Whether the login may lack the permission to see a group that reads it."""
+
+
 class Snapshot(Struct):
     taken_ms: int
     format: int = FORMAT
@@ -434,6 +445,9 @@ class Snapshot(Struct):
     has_share_groups: bool = False
     dead_letter_problems: dict[str, str] = {}
     """For each share group that loses dead letters, the reason."""
+    dead_letter_topics: dict[str, str] = {}
+    """The dead letter topic of each share group that has one."""
+    unread_dead_letters: list[UnreadDeadLetters] = []
     unknown: dict[str, str] = {}
     """For each part of the snapshot that could not be collected, the reason."""
 

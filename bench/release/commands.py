@@ -60,7 +60,9 @@ def _set_up(cluster: FleetCluster, records: Path) -> None:
     wait_until(lambda: cluster.read_backup_age_s() <= BACKUP_AGE_MAX_S, "the backup has a point")
 
 
-def _run(command: Command, values: Mapping[str, object], cluster: FleetCluster, checkout: Path) -> tuple[float, float]:
+def time_command(
+    command: Command, values: Mapping[str, object], cluster: FleetCluster, checkout: Path
+) -> tuple[float, float]:
     """Returns the CPU time and the elapsed time, in seconds."""
     words = [word.format(backup=cluster.backup_url, **values) for word in command.words]
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})  # Applies only to this thread, and to its children.
@@ -99,7 +101,7 @@ def measure_commands(directory: Path, checkouts: Checkouts, rounds: int, scale: 
                 values = {"records": records, "round": number, "last": count - 1}
                 before_s = [tree_cpu_s(cluster.node_pids) for cluster in clusters]
                 for title, command in COMMANDS.items():
-                    times = pool.map(partial(_run, command, values), clusters, builds.values())
+                    times = pool.map(partial(time_command, command, values), clusters, builds.values())
                     for name, (cpu_s, elapsed_s) in zip(builds, times, strict=True):
                         rows[f"{title}: CPU time, ms"][name].append(1000 * cpu_s)
                         rows[f"{title}: elapsed, ms"][name].append(1000 * elapsed_s)

@@ -19,6 +19,7 @@ from bench.operations.scenarios import SCENARIOS, measure
 from bench.pages import ROOT
 from bench.peers import Checkouts
 from bench.release.commands import measure_commands
+from bench.release.many_topics import measure_doctor
 from bench.results import Rounds
 from bench.rows import IDLE_S
 from bench.servers import Barnabas, resident_megabytes, wait_until_answering
@@ -94,6 +95,11 @@ def commands(run: Run) -> Rows:
     return measure_commands(run.directory, run.checkouts, run.rounds or 3, run.scale)
 
 
+def doctor(run: Run) -> Rows:
+    """`doctor` with 5,000 topics, of which 50 are for dead letters."""
+    return measure_doctor(run.directory, run.checkouts, run.rounds or 8, run.scale)
+
+
 def operations(run: Run) -> Rows:
     """The time for topics, restarts, a recovery, compaction and replicas, at a quarter of their published size."""
     rows: dict[str, ByServer] = {}
@@ -130,5 +136,5 @@ def list_background_costs(columns: Mapping[str, Rounds]) -> Rows:
 
 
 PARTS: Final[Mapping[str, Callable[[Run], Rows]]] = {
-    part.__name__: part for part in (start, commands, operations, fleet, capacity, partitions)
+    part.__name__: part for part in (start, commands, doctor, operations, fleet, capacity, partitions)
 }

@@ -1,5 +1,5 @@
-# Alerts for Barnabas. The ones that Strimzi also ships have Strimzi's names. alerts-test.yml tests each of them:
-#   promtool test rules ops/prometheus/alerts-test.yml
+# Alerts for Barnabas. The ones that Strimzi also ships have Strimzi's names. alerts-test*.yml test each of them:
+#   promtool test rules ops/prometheus/alerts-test*.yml
 #
 # A fault that several nodes report is one alert: `without` removes the labels in which nodes differ. Add your own
 # per-node labels, such as the host name, there too. Give each cluster its own job or label.
@@ -308,6 +308,31 @@ groups:
         annotations:
           summary: "A consumer group falls behind"
           description: "Group {{ $labels.consumergroup }} is {{ $value }} records behind in a partition of {{ $labels.topic }}."
+      - alert: DeadLettersUnread
+        # The offsets of a day ago are subtracted: 0 for a topic that is newer, and the first ones that Prometheus has
+        # seen if it is newer itself. A counter's increase would miss the letter that has created its topic.
+        expr: >-
+          sum without (partition) (
+            max without (instance, pod) (kafka_topic_partition_current_offset{
+              topic=~"(?i)(.*[-_.])?(dlt|dlq|dead[-_.]?letters?)([-_.].*)?",
+              topic!~".*-(barnabas-replays|changelog|repartition)|(changelog|repartition)__.*--.*"
+            } > kafka_topic_partition_oldest_offset)
+            - (
+              max without (instance, pod) (last_over_time(kafka_topic_partition_current_offset{topic=~"(?i).*(dl[tq]|letter).*"}[1h] offset 1d))
+              or (0 * max without (instance, pod) (kafka_topic_partition_current_offset{topic=~"(?i).*(dl[tq]|letter).*"})
+                and ignoring (topic, partition) min without (instance, pod) (up offset 1d) == 1)
+              or min without (instance, pod) (min_over_time(kafka_topic_partition_current_offset{topic=~"(?i).*(dl[tq]|letter).*"}[1d]))
+            )
+          ) > 0
+          unless max without (instance, pod, consumergroup) (
+            kafka_consumergroup_current_offset_sum and ignoring (topic) kafka_consumergroup_members > 0
+          )
+          unless max without (instance, pod, group, partition) (kafka_server_sharepartitionmetrics_inflightmessagecount)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nobody reads a dead letter topic"
+          description: "{{ $labels.topic }} has received about {{ $value }} records within a day, and no running group reads it."
       - alert: NoMessageForTooLong
         # The topic must have existed ten minutes ago. Offsets are compared across nodes, because leaders move.
         expr: >-

@@ -39,6 +39,7 @@ def set_up(node, receiver):
     with node.file.open("a") as file:
         file.writelines(f"{key}={value}\n" for key, value in SETTINGS.items())
     options = f"--interval 2s --hold {HOLD_S}s --webhook {receiver.url} --ignore disk-*"  # The disk is the host's.
+    options += " --ignore dead-letters-unread"  # That note lasts for a day, so no repair here could end it.
     (node.folder / "watch.env").write_text(f"no_proxy=127.0.0.1\nOPTIONS={options}\n")
     node.run("service", "restart")
     node.run("client", "shop")

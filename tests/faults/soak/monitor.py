@@ -43,7 +43,9 @@ def monitoring(site: Installation, slowdown: float) -> Iterator[None]:
     with (
         running_prometheus(json.dumps(configuration), site.directory) as prometheus,
         running_receiver(lambda message: site.ledger.add("messages", **message)) as receiver,
-        running_watcher(site.directory, *options, "--webhook", receiver.url) as watcher,
+        running_watcher(
+            site.directory, *options, "--ignore", "dead-letters-unread", "--webhook", receiver.url
+        ) as watcher,
     ):
         jobs = [
             (_sample_nodes, SAMPLE_S),
@@ -97,7 +99,8 @@ def _sample_process(site, name, process, **more):
 
 def _sample_alerts(prometheus, site):
     for alert in prometheus.api("alerts")["alerts"]:
-        if alert["state"] == "firing":
+        # The workers reject some jobs on purpose, and their dead letters are read only at the end.
+        if alert["state"] == "firing" and alert["labels"]["alertname"] != "DeadLettersUnread":
             text = alert["annotations"]["description"]
             site.ledger.add("alarms", source="alert", kind=alert["labels"]["alertname"], text=text)
 

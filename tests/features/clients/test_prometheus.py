@@ -331,6 +331,7 @@ def test_promtool_accepts_the_alerts(tmp_path: Path) -> None:
     for arguments in (
         ("check", "rules", str(ALERTS)),
         ("test", "rules", str(OPS / "prometheus" / "alerts-test.yml")),
+        ("test", "rules", str(OPS / "prometheus" / "alerts-test-days.yml")),
         ("check", "config", str(OPS / "prometheus" / "prometheus.yml")),
     ):
         done = promtool(*arguments)
@@ -339,7 +340,7 @@ def test_promtool_accepts_the_alerts(tmp_path: Path) -> None:
 
 def test_every_alert_is_tested() -> None:
     alerts = re.findall(r"- alert: (\w+)", ALERTS.read_text())
-    tested = (OPS / "prometheus" / "alerts-test.yml").read_text()
+    tested = "".join(each.read_text() for each in (OPS / "prometheus").glob("alerts-test*.yml"))
     for alert in alerts:
         assert f"alertname: {alert}}}" in tested, f"{alert} is never silent"
         assert re.search(rf"alertname: {alert}\n +exp_alerts:", tested), alert

@@ -57,7 +57,7 @@ def test_a_scenario_yields_a_table(clients, tmp_path, monkeypatch, scenario, pos
     assert "| connections |" in text
 
 
-@pytest.mark.parametrize("part", ["start", "commands", "operations", "capacity"])
+@pytest.mark.parametrize("part", ["start", "commands", "doctor", "operations", "capacity"])
 def test_a_part_of_the_comparison_measures_both_releases_and_the_control(tmp_path, part):
     needs_linux("the benchmark reads /proc")
     rows = PARTS[part](Run(tmp_path, prepare_checkouts(["previous"]), 1, 0.01, ["commit 1 offset"]))
