@@ -14,10 +14,10 @@ import msgspec
 from client.addresses import Address
 from client.client import Client
 from client.cluster import brokers, check_cluster_permission
-from client.errors import ClientError, UnreachableError, UnsupportedApiError, check
+from client.errors import ClientError, UnreachableError, UnsupportedApiError
+from client.private_calls import call_broker
 from protocol.acls import Operation
-from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID, BarnabasBackupRequest, BarnabasBackupResponse
-from protocol.extensions.serialization import to_msgpack
+from protocol.extensions.private_api import ADMIN_CALLS_CLIENT_ID
 
 TIMEOUT_S: Final = 5.0
 """How long a silent broker delays the replies of the others."""
@@ -48,15 +48,9 @@ def call_brokers[T](
     addresses = {
         each.broker_id: Address(each.host, each.port) for each in brokers(client) if only in (None, each.broker_id)
     }
-    request = BarnabasBackupRequest(call=to_msgpack(call))
 
     def ask(broker: int) -> T:
-        response = caller.ask_at(addresses[broker], request, BarnabasBackupResponse)
-        check(response.error_code, operation="alter")
-        try:
-            return msgspec.msgpack.decode(response.reply, type=reply_type)
-        except msgspec.DecodeError as error:
-            raise ClientError(f"invalid reply: {error}") from None
+        return call_broker(caller, call, reply_type, addresses[broker], operation="alter")
 
     with client.clone(ADMIN_CALLS_CLIENT_ID) as caller, caller.timeout(TIMEOUT_S):
         outcomes = caller.map_outcomes(ask, sorted(addresses))

@@ -23,8 +23,8 @@ from common.quantities import duration_text, pluralize
 from config.services import REGISTRY_CLIENT_ID
 from protocol.errors import ErrorCode
 from protocol.exchange import SOFTWARE_NAME
-from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID
 from protocol.extensions.connections_call import ConnectionsReply, ListConnections, OpenConnection
+from protocol.extensions.private_api import ADMIN_CALLS_CLIENT_ID
 from protocol.sasl.scram import MECHANISMS
 
 APPLICATIONS_NAMED: Final = 10

@@ -27,7 +27,7 @@ from common.tcp import open_connection
 from common.tcp_info import read_tcp_info
 from credentials.errors import AuthenticationError, CertificateError, HandshakeError
 from credentials.outgoing import Outgoing, SaslClient
-from protocol.apis import API_VERSIONS, BARNABAS_BACKUP, NODE_SOFTWARE
+from protocol.apis import API_VERSIONS, NODE_SOFTWARE, PRIVATE_CALL
 from protocol.errors import DecodeError
 from protocol.exchange import (
     BEFORE_AGREEMENT,
@@ -319,7 +319,7 @@ class Connection:
 
     def _offers_private_api(self, deadline: Deadline) -> bool:
         """Only Barnabas has that API. A broker offers it to certain client ids, and a controller to other nodes."""
-        from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID  # only needed under sudo
+        from protocol.extensions.private_api import ADMIN_CALLS_CLIENT_ID  # only needed under sudo
 
         request = first_request()
         request.client_software_name = NODE_SOFTWARE
@@ -328,7 +328,7 @@ class Connection:
         response = self.receive(sent, deadline.until_s)
         deadline.on_progress()
         assert isinstance(response, ApiVersionsResponse)
-        return BARNABAS_BACKUP in ranges_of(response)
+        return PRIVATE_CALL in ranges_of(response)
 
     def send(self, request: Message, until: float, newest: int | None = None) -> InFlightRequest:
         """Sends a request. Call `receive` before sending another.

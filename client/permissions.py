@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-import msgspec
-
 from client.client import Client
 from client.cluster import has_cluster_permission
-from client.errors import ClientError, UnsupportedApiError, check
+from client.errors import UnsupportedApiError
+from client.private_calls import call_broker
 from protocol.acls import Operation, ResourceType
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.permission_call import CheckPermission
-from protocol.extensions.serialization import to_msgpack
 from protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -27,14 +24,9 @@ def has_permission(client: Client, wanted: CheckPermission) -> bool | None:
     only the authorized operations on the cluster, a topic or a group.
     """
     try:
-        response = client.ask(BarnabasBackupRequest(call=to_msgpack(wanted)), BarnabasBackupResponse)
+        return call_broker(client, wanted, bool)
     except UnsupportedApiError:
         return _is_reported(client, wanted)
-    check(response.error_code)
-    try:
-        return msgspec.msgpack.decode(response.reply, type=bool)
-    except msgspec.DecodeError as error:
-        raise ClientError(f"A broker sends an invalid permission: {error}") from None
 
 
 def has_topic_permission(client: Client, topic: str, operation: Operation) -> bool | None:

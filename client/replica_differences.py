@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-import msgspec
-
 from client.broker_status import ask_status
 from client.client import Client
 from client.cluster import brokers
 from client.errors import ClientError, UnreachableError, UnsupportedApiError, check
+from client.private_calls import call_broker
 from protocol.errors import DecodeError
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.recopy_call import RecopyLog, RecopyReply
 from protocol.extensions.replica_differences import DIFFERENCES_KEY, ReplicaDifference
 from protocol.extensions.scrub_status import DEBUGGING_REPLICA_ID
-from protocol.extensions.serialization import to_msgpack
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.batch import RecordBatch, iter_batches
@@ -90,15 +87,7 @@ def call_recopy(client: Client, broker: int, call: RecopyLog) -> RecopyReply:
 
     The client's id must be PRIVATE_CLIENT_ID.
     """
-
-    def attempt() -> BarnabasBackupResponse:
-        response = client.ask(BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse, broker)
-        check(response.error_code, operation="cluster-action")
-        return response
-
     try:
-        return msgspec.msgpack.decode(client.retry(attempt).reply, type=RecopyReply)
+        return client.retry(lambda: call_broker(client, call, RecopyReply, broker, operation="cluster-action"))
     except UnsupportedApiError:
         raise ClientError(f"broker {broker} runs Apache Kafka: replace that with Barnabas first") from None
-    except msgspec.DecodeError as error:
-        raise ClientError(f"broker {broker} sends an invalid reply: {error}") from None

@@ -9,11 +9,10 @@ import msgspec
 
 from client.addresses import Address
 from client.client import Client
-from client.errors import ClientError, UnsupportedApiError, check
+from client.errors import UnsupportedApiError
+from client.private_calls import call_broker
 from client.settings import Settings
 from protocol.apis import SERIES_CLIENT_ID
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
-from protocol.extensions.serialization import to_msgpack
 from protocol.extensions.series_call import ACTIVITY_TOPICS_MAX, POINTS_KEPT, ActivityReply, ReadSeries, SeriesReply
 
 
@@ -27,13 +26,9 @@ def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply
     The client needs the settings returned by `with_series_access`. Raises ClientError.
     """
     try:
-        response = client.ask_at(broker, BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse)
-        check(response.error_code)
-        return msgspec.msgpack.decode(response.reply, type=SeriesReply)
+        return call_broker(client, call, SeriesReply, broker)
     except UnsupportedApiError:
         return None
-    except msgspec.DecodeError as error:
-        raise ClientError(f"{broker} sends invalid time series: {error}") from None
 
 
 def ask_activity(client: Client, broker: Address, topics: Collection[str], resolution: int) -> ActivityReply | None:

@@ -109,8 +109,8 @@ DELETE_SHARE_GROUP_OFFSETS: Final = 92
 STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
-BARNABAS_BACKUP: Final = 32000
-"""The API key of Barnabas's only private API (extensions/backup_api.py).
+PRIVATE_CALL: Final = 32000
+"""The API key of Barnabas's only private API (extensions/private_api.py).
 
 It is far above Kafka's API keys, to avoid collisions.
 """
@@ -177,9 +177,10 @@ class _ApiTable(dict[int, ApiSpec]):
     """Kafka's APIs by key. Iteration omits Barnabas's private API, but a lookup by key finds it."""
 
     def __missing__(self, key: int) -> ApiSpec:
-        if key != BARNABAS_BACKUP:
+        if key != PRIVATE_CALL:
             raise KeyError(key)
-        return ApiSpec(BARNABAS_BACKUP, "BarnabasBackup", 0, 0, 0, _BOTH)
+        # Users' dashboards and log filters select the API by this name.
+        return ApiSpec(PRIVATE_CALL, "BarnabasBackup", 0, 0, 0, _BOTH)
 
 
 APIS: Final[dict[int, ApiSpec]] = _ApiTable(
@@ -282,7 +283,7 @@ APIS: Final[dict[int, ApiSpec]] = _ApiTable(
 
 def _classes(kind: str) -> LazyClasses:
     places = {key: f"protocol.messages.{api.module}:{api.name}{kind}" for key, api in APIS.items()}
-    return LazyClasses({**places, BARNABAS_BACKUP: f"protocol.extensions.backup_api:BarnabasBackup{kind}"})
+    return LazyClasses({**places, PRIVATE_CALL: f"protocol.extensions.private_api:PrivateCall{kind}"})
 
 
 _REQUESTS: Final = _classes("Request")

@@ -12,12 +12,12 @@ from admin.migration.cluster import CHANGE_CHECK_S, ProgressTimeout, TopicChange
 from admin.migration.fetcher import Fetcher
 from client.client import ANYONE
 from client.configs import TOPIC, Resource, alter_many_configs, describe_broker_configs, describe_configs
-from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
+from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
+from client.private_calls import call_broker
 from client.topics import add_partitions, delete_topic_with_id
 from common.listing import some_of
 from config.migration import SOURCE_KEY
 from protocol.errors import ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.migration_call import (
     CONDITION_FAILED,
     CONDITION_KEY,
@@ -28,7 +28,6 @@ from protocol.extensions.migration_call import (
     CopyResult,
     TopicCondition,
 )
-from protocol.extensions.serialization import to_msgpack
 from protocol.ids import TopicPartition
 
 APPENDS_PER_CALL: Final = 5000
@@ -164,16 +163,13 @@ class Destination(Fetcher):
             return [CopyResult(ErrorCode.NETWORK_EXCEPTION, str(error))] * len(partitions)
 
     def _call(self, node: int, appends: list[CopyAppend]) -> list[CopyResult]:
-        request = BarnabasBackupRequest(call=to_msgpack(AppendToCopies(appends, self.client.request_timeout_ms // 3)))
+        call = AppendToCopies(appends, self.client.request_timeout_ms // 3)
         try:
-            response = self.client.ask(request, BarnabasBackupResponse, node)
+            reply = call_broker(self.client, call, CopyReply, node, operation="cluster-action")
         except UnsupportedApiError:
             raise ClientError(f"The destination runs Apache Kafka or an older release. {_UPGRADE}") from None
-        check(response.error_code, operation="cluster-action")
-        reply = msgspec.msgpack.decode(response.reply, type=CopyReply)
-        if older := reply.unsupported_nodes or sorted(
-            key for key, level in reply.levels.items() if level < MIGRATION_LEVEL
-        ):
+        outdated = sorted(node_id for node_id, level in reply.levels.items() if level < MIGRATION_LEVEL)
+        if older := reply.unsupported_nodes or outdated:
             raise ClientError(
                 f"Node {some_of(older)} runs Apache Kafka or an older release, or has never started. {_UPGRADE}"
             )

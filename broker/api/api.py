@@ -342,8 +342,10 @@ TABLE: Final = (
     Api(apis.UNREGISTER_CONTROLLER, at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=CONTROL),
 )
 
-BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_both(NOTHING, _ACT), on_controller="exchange_generations")
-"""The private BarnabasBackup API. It is not in `TABLE`, so that ApiVersions does not advertise it. On a broker, the
+PRIVATE_API: Final = Api(
+    apis.PRIVATE_CALL, at_both(NOTHING, _ACT), on_broker="private_call", on_controller="exchange_generations"
+)
+"""The private API. It is not in `TABLE`, so that ApiVersions does not advertise it. On a broker, the
 handler checks the ACLs for each call.
 """
 

@@ -14,7 +14,7 @@ from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
 from protocol.errors import ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.serialization import to_msgpack
 from protocol.schema import UnsupportedVersionError
 
@@ -38,10 +38,10 @@ class Brokers:
         return reply
 
     async def _send(self, broker_id: int, call: Call) -> Reply:
-        request = BarnabasBackupRequest(call=to_msgpack(call))
+        request = PrivateCallRequest(call=to_msgpack(call))
         try:
             response = await self._peer(broker_id).send(request, timeout_s=TIMEOUT_S)
-            assert isinstance(response, BarnabasBackupResponse)
+            assert isinstance(response, PrivateCallResponse)
             if response.error_code:
                 raise BackupError(f"broker {broker_id} responds with {ErrorCode(response.error_code).name}")
             return msgspec.msgpack.decode(response.reply, type=Reply)

@@ -1,5 +1,5 @@
 """The calls that brokers make to each other for the backup. They are sent as MessagePack through the private API
-(`protocol/extensions/backup_api.py`).
+(`protocol/extensions/private_api.py`).
 
 Brokers of different releases exchange these calls during an upgrade, so existing fields must stay as they are. New
 fields must come last and have defaults.

@@ -334,7 +334,7 @@ REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTIT
 """The DescribeConfigs keys that make the broker run an operation (a remote call), rather than just return a status.
 
 The handler has separate code for each key. These keys remain for compatibility with release 0.10.0; a new remote call
-belongs in the private API (`backup_api.py`).
+belongs in the private API (`private_api.py`).
 """
 
 

@@ -13,15 +13,15 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
-from broker.api.api import BACKUP_API
+from broker.api.api import PRIVATE_API
 from broker.api.handlers.context import AnyContext, HandlerResult, NodeServices
 from broker.metadata.encoded import EncodedResponse, encode_response
 from broker.network.server.login_steps import refuse_login
 from broker.security.origin import read_claimed_name
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID
 from protocol.extensions.migration_call import MIGRATION_CLIENT_ID
+from protocol.extensions.private_api import ADMIN_CALLS_CLIENT_ID
 from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
@@ -61,7 +61,7 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
         has_private_api = context.client_id in _PRIVATE_API and _PRIVATE_API[context.client_id](node)
     else:
         has_private_api = request.client_software_name == apis.NODE_SOFTWARE
-    served = (*node.apis, BACKUP_API.advertised) if has_private_api else node.apis
+    served = (*node.apis, PRIVATE_API.advertised) if has_private_api else node.apis
     content = version, served, getattr(node, "telemetry", None) is not None, tuple(levels.items()), epoch
     # The throttle time is in the middle of this response, where it cannot be set after encoding.
     return _encoded_response(*content) if context.charges is None else _response(*content)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.backup_api import decode_call
 from protocol.extensions.permission_call import CheckPermission
+from protocol.extensions.private_api import decode_call
 from protocol.extensions.serialization import to_msgpack
 from protocol.operations import OPERATIONS
 

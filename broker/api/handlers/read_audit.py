@@ -13,7 +13,7 @@ from broker.api.handlers.context import RequestContext, Services
 from broker.environment.time_slicing import compute_in_slices
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.audit_call import ReadAudit
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, decode_call
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse, decode_call
 from protocol.extensions.serialization import to_msgpack
 
 CONTROLLER_TIMEOUT_S: Final = 4.0
@@ -29,10 +29,10 @@ async def handle_call(data: bytes, context: RequestContext) -> bytes:
         raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE)
     try:
         async with asyncio.timeout(CONTROLLER_TIMEOUT_S):
-            response = await context.node.controller.ask_controller(controller, BarnabasBackupRequest(call=data))
+            response = await context.node.controller.ask_controller(controller, PrivateCallRequest(call=data))
     except OSError:
         raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE) from None
-    assert isinstance(response, BarnabasBackupResponse)
+    assert isinstance(response, PrivateCallResponse)
     return response.reply
 
 

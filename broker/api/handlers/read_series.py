@@ -13,7 +13,7 @@ from broker.environment.time_slicing import compute_in_slices
 from broker.series.query import read_series
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.backup_api import decode_call
+from protocol.extensions.private_api import decode_call
 from protocol.extensions.serialization import to_msgpack
 from protocol.extensions.series_call import ACTIVITY_TOPICS_MAX, POINTS_KEPT, ReadSeries
 

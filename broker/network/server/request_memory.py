@@ -43,7 +43,7 @@ NODE_APIS: Final = frozenset(
         apis.READ_SHARE_GROUP_STATE_SUMMARY,
         apis.WRITE_SHARE_GROUP_STATE,
         apis.DELETE_SHARE_GROUP_STATE,
-        apis.BARNABAS_BACKUP,
+        apis.PRIVATE_CALL,
     }
 )
 """The APIs that brokers send to each other. Requests for these APIs have a separate pool of request memory.

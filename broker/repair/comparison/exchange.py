@@ -17,7 +17,7 @@ from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.apis import PRIVATE_CLIENT_ID
 from protocol.errors import ApiError
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.serialization import to_msgpack
 from protocol.schema import UnsupportedVersionError
 from storage.damage.range_reader import RangeDigest, RangeRecords
@@ -61,12 +61,12 @@ class Exchange:
         self._connection = self._connection or fetchers.connect(endpoint, PRIVATE_CLIENT_ID)
         try:
             async with asyncio.timeout(TIMEOUT_S):
-                response = await self._connection.send(BarnabasBackupRequest(call=to_msgpack(call)))
+                response = await self._connection.send(PrivateCallRequest(call=to_msgpack(call)))
         except UnsupportedVersionError:
             raise NoComparisonError(Omission.UNSUPPORTED) from None
         except OSError, ApiError:
             raise NoComparisonError(Omission.UNREACHABLE) from None
-        assert isinstance(response, BarnabasBackupResponse)
+        assert isinstance(response, PrivateCallResponse)
         try:
             results = msgspec.msgpack.decode(response.reply, type=list[Result])
         except msgspec.DecodeError:

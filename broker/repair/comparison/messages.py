@@ -1,4 +1,4 @@
-"""The messages with which one broker asks another for digests and record hashes, in the private API (`backup_api.py`).
+"""The messages with which one broker asks another for digests and record hashes, in the private API (`private_api.py`).
 
 Brokers of different releases exchange them during an upgrade. So new fields may only be added at the end of a message,
 and need defaults. That also holds for the result types defined in `storage/damage/`, and the way their hashes are

@@ -17,7 +17,7 @@ from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.runtime.shard_context import ShardState
 from broker.coordinator.transactions.transaction import TransactionState
-from broker.web.metrics.end_offsets import EndOffsets, Ends, end_of
+from broker.web.metrics.end_offsets import Ends, OffsetCache, end_of
 from broker.web.metrics.page import Columns, Samples, Slices, partition_labels
 from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.share_samples import share_samples, stored_states
@@ -44,8 +44,8 @@ async def group_samples(
     samples: Samples,
     slices: Slices,
     earlier: ScrapeHistory,
-    end_offsets: EndOffsets,
-    start_offsets: EndOffsets,
+    end_offsets: OffsetCache,
+    start_offsets: OffsetCache,
 ) -> None:
     coordinator = node.broker.groups
     shards = coordinator.active_shards()
@@ -150,7 +150,7 @@ async def transaction_samples(node: Node, samples: Samples, slices: Slices) -> N
     samples.add("barnabas_transactions_timed_out_total", counters.timed_out)
 
 
-async def _ends_elsewhere(node: Node, slices: Slices, shards: Iterable[GroupShard], end_offsets: EndOffsets) -> Ends:
+async def _ends_elsewhere(node: Node, slices: Slices, shards: Iterable[GroupShard], end_offsets: OffsetCache) -> Ends:
     """Returns the high watermarks of the partitions that this broker's groups consume and that other brokers lead."""
     image = node.quorum.cache.image
     if len(image.cluster.brokers) == 1:

@@ -60,7 +60,7 @@ def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapp
     return replica.log.high_watermark if replica is not None and replica.state.is_leader else elsewhere.get(partition)
 
 
-class EndOffsets:
+class OffsetCache:
     """Caches the high watermarks of partitions that other brokers lead, so that metrics scrapes can share them."""
 
     def __init__(self, replicas: ReplicaManager, clock: Clock, timestamp: int = LATEST) -> None:

@@ -22,7 +22,7 @@ from broker.web.http import HttpServer
 from broker.web.metrics.aliases import USUAL, metric_aliases
 from broker.web.metrics.backup_samples import backup_samples
 from broker.web.metrics.coordinator_samples import group_samples, transaction_samples
-from broker.web.metrics.end_offsets import EndOffsets
+from broker.web.metrics.end_offsets import OffsetCache
 from broker.web.metrics.finding_samples import finding_samples
 from broker.web.metrics.page import Samples, Slices, add_histogram, labels_text, text_of
 from broker.web.metrics.partition_samples import FETCHER_CLIENT_ID, cluster_samples, replica_samples, topic_samples
@@ -94,8 +94,8 @@ class NodeSamples:
         self._process = ProcessCollector(registry=None)
         self._disk_space = DiskSpace(node.directories, environment.executor)
         self._earlier = ScrapeHistory()
-        self._end_offsets = EndOffsets(node.broker.replicas, environment.clock) if node.is_broker else None
-        self._start_offsets = EndOffsets(node.broker.replicas, environment.clock, EARLIEST) if node.is_broker else None
+        self._end_offsets = OffsetCache(node.broker.replicas, environment.clock) if node.is_broker else None
+        self._start_offsets = OffsetCache(node.broker.replicas, environment.clock, EARLIEST) if node.is_broker else None
 
     def close(self) -> None:
         for offsets in (self._end_offsets, self._start_offsets):

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 from broker.coordinator.share_state.values import complete_count_from
-from broker.web.metrics.end_offsets import EndOffsets, Ends, end_of
+from broker.web.metrics.end_offsets import Ends, OffsetCache, end_of
 from broker.web.metrics.page import Samples, Slices
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def stored_states(node: Node) -> Iterator[tuple[str, str, int, StoredState]]:
                 yield key.group_id, topic.name, key.partition, state
 
 
-async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: EndOffsets) -> None:
+async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: OffsetCache) -> None:
     sharing = node.broker.sharing
     counters = sharing.counters
     for number, name in _ACKNOWLEDGEMENTS.items():
@@ -56,7 +56,7 @@ async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends
     await _lag_samples(node, samples, slices, ends, start_offsets)
 
 
-async def _lag_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: EndOffsets) -> None:
+async def _lag_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: OffsetCache) -> None:
     """Adds the lag of each share partition that this node coordinates. Records that retention or DeleteRecords has
     removed do not count.
     """

@@ -9,7 +9,7 @@ import pytest
 from broker.repair.comparison import responder
 from broker.repair.service import SURVEY_INTERVAL_S
 from protocol.errors import ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.recopy_call import RecopyLog, RecopyReply
 from protocol.extensions.safeguards import Reason
 from protocol.ids import uuid_to_string
@@ -346,5 +346,5 @@ async def test_a_single_replica_is_not_compared_and_bad_calls_are_refused(cluste
     found = status(cluster, 1)
     assert (found.compared_bytes, found.uncompared_reasons) == (0, ("a partition has no other replica",))
     for call, code in ((b"\x81\xa4type\xafCompareReplicas", "INVALID_REQUEST"), (b"garbage", "UNSUPPORTED_VERSION")):
-        response = await cluster.ask(BarnabasBackupRequest(call=call), 0, BarnabasBackupResponse, 1)
+        response = await cluster.ask(PrivateCallRequest(call=call), 0, PrivateCallResponse, 1)
         assert response.error_code == ErrorCode[code]

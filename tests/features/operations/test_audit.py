@@ -12,7 +12,7 @@ from client.client import Client
 from client.settings import settings_of
 from protocol.errors import ErrorCode
 from protocol.extensions.audit_call import ReadAudit
-from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID, BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.private_api import ADMIN_CALLS_CLIENT_ID, PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.serialization import to_msgpack
 from tests.features.console.secured import PLAIN_PASSWORD, PLAIN_USER, secured
 from tests.support.cluster import BROKER, CONTROLLER, Cluster, running_cluster
@@ -70,7 +70,7 @@ def test_authors_permissions_and_restarts(tmp_path, monkeypatch):
         addresses = parse_addresses(f"127.0.0.1:{users_port}")
         with Client(addresses, settings_of(login | {"client.id": ADMIN_CALLS_CLIENT_ID})) as client:
             for call in (ReadAudit(count=5), ReadAudit(count=5, controller=1)):
-                response = client.ask(BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse)
+                response = client.ask(PrivateCallRequest(call=to_msgpack(call)), PrivateCallResponse)
                 assert (response.error_code, response.reply) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, b"")
         run.text(f"acl allow User:{PLAIN_USER} alter cluster")
         before = user.run(f"cluster audit --command-config {tmp_path}/user")

@@ -38,6 +38,6 @@ def test_only_a_barnabas_node_gets_the_name_and_only_after_the_login(tmp_path, m
         connect(controller_port, Settings())
         assert b"ann" in sent
         # With another client id, the broker responds as Apache Kafka does.
-        monkeypatch.setattr("protocol.extensions.backup_api.ADMIN_CALLS_CLIENT_ID", "other")
+        monkeypatch.setattr("protocol.extensions.private_api.ADMIN_CALLS_CLIENT_ID", "other")
         connect(port, Settings())
         assert b"ann" not in sent

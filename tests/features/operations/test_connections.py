@@ -18,9 +18,9 @@ from client.settings import settings_of
 from client.users import NewPassword, alter_passwords, describe_passwords
 from commands.main import main
 from protocol.errors import ErrorCode
-from protocol.extensions.backup_api import ADMIN_CALLS_CLIENT_ID, BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.connections_call import ListConnections
 from protocol.extensions.files import DELETED_USERS
+from protocol.extensions.private_api import ADMIN_CALLS_CLIENT_ID, PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.refusals import REFUSALS_KEY, Refusal
 from protocol.extensions.serialization import to_msgpack
 from protocol.ids import TopicPartition
@@ -239,7 +239,7 @@ def test_without_alter_a_user_learns_nothing_and_causes_no_denial(site, tmp_path
     assert (done.code, done.out) == (1, "") and "alter cluster" in done.errors
     assert [each.count for each in site.read_refusals()] == [each.count for each in before]
     with site.log_in("viewer", ADMIN_CALLS_CLIENT_ID) as client:
-        response = client.ask(BarnabasBackupRequest(call=to_msgpack(ListConnections())), BarnabasBackupResponse)
+        response = client.ask(PrivateCallRequest(call=to_msgpack(ListConnections())), PrivateCallResponse)
     assert (response.error_code, response.reply) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, b"")
 
     site.commands.text("acl allow User:viewer alter cluster")

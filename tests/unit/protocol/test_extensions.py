@@ -7,7 +7,7 @@ from pathlib import Path
 
 from docs.generators.extensions_document import DOCUMENT, extensions_document
 from protocol import extensions
-from protocol.apis import BARNABAS_BACKUP
+from protocol.apis import PRIVATE_CALL
 from protocol.extensions.full_directories import set_full_directories
 from protocol.extensions.node_status import REMOTE_CALLS, STATUSES
 from protocol.extensions.tags import Tag
@@ -19,7 +19,7 @@ ROOT = Path(extensions.__file__).parents[2]
 
 
 def test_the_table_has_exactly_the_names_of_the_package():
-    names = {str(int(each)) for each in (*Tag, BARNABAS_BACKUP)}
+    names = {str(int(each)) for each in (*Tag, PRIVATE_CALL)}
     for each in pkgutil.iter_modules(extensions.__path__):
         module = importlib.import_module(f"{extensions.__name__}.{each.name}")
         own = (getattr(module, name) for name in module.__annotations__ if not name.startswith("_"))

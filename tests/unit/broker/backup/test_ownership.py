@@ -9,13 +9,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from broker.api.handlers.barnabas_backup import _HANDLERS, CLIENT_CALL_BYTES_MAX
+from broker.api.handlers.private_call import _HANDLERS, CLIENT_CALL_BYTES_MAX
 from broker.backup.messages import GetMetadataBatch, GetStatus
 from protocol.acls import Operation, PatternType, Permission, ResourceType
-from protocol.apis import BARNABAS_BACKUP
+from protocol.apis import PRIVATE_CALL
 from protocol.errors import ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.extensions.files import BACKUP_STORE
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
@@ -272,7 +272,7 @@ def test_a_broker_with_another_url_is_named():
 async def test_clients_see_the_status_but_not_the_private_api(cluster):
     (machine,) = cluster.machines
     versions = await cluster.ask(machine, ApiVersionsRequest(), 2, ApiVersionsResponse)
-    assert BARNABAS_BACKUP not in [each.api_key for each in versions.api_keys]
+    assert PRIVATE_CALL not in [each.api_key for each in versions.api_keys]
     await cluster.until_state("ok")
     keys = ["barnabas.backup.status.state", "barnabas.backup.status.point"]
     resource = DescribeConfigsRequest.DescribeConfigsResource(
@@ -290,7 +290,7 @@ async def test_the_private_api_needs_cluster_action(cluster):
     (machine,) = cluster.machines
 
     async def call(payload):
-        return await cluster.ask(machine, BarnabasBackupRequest(call=payload), 0, BarnabasBackupResponse)
+        return await cluster.ask(machine, PrivateCallRequest(call=payload), 0, PrivateCallResponse)
 
     assert b"cannot read the request" in (await call(b"garbage")).reply
     creations = [

@@ -13,7 +13,7 @@ from broker.node.run_state import RunStateFile
 from broker.repair.peers import Peers
 from broker.repair.recopy import JOIN_WAIT_S, DifferentLogRecopy
 from protocol.errors import ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.recopy_call import RecopyLog, RecopyReply
 from protocol.extensions.safeguards import Reason
 from protocol.ids import TopicPartition
@@ -39,7 +39,7 @@ async def ask(cluster, machine, replica, **changes):
     fields = {"offset": 2, "leader_id": state.leader_id, "leader_epoch": state.leader_epoch} | changes
     call = RecopyLog(topic_id=replica.topic_id, partition=0, **fields)
     client = await cluster.connect(machine)
-    response = await client.ask(BarnabasBackupRequest(call=msgspec.msgpack.encode(call)), 0, BarnabasBackupResponse)
+    response = await client.ask(PrivateCallRequest(call=msgspec.msgpack.encode(call)), 0, PrivateCallResponse)
     client.close()
     return msgspec.msgpack.decode(response.reply, type=RecopyReply)
 

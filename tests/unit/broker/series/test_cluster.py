@@ -11,7 +11,7 @@ from admin.series import ClusterSeries
 from broker.node import node as node_module
 from broker.node.series_wiring import start_series
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse
 from protocol.extensions.series_call import POINTS_KEPT, ReadSeries, SeriesReply
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.faults.simulation.clients import TOPIC
@@ -34,8 +34,8 @@ def with_files():
 
 async def read(cluster, resolution, **options):
     call = ReadSeries(resolution=resolution, count=POINTS_KEPT[resolution], **options)
-    request = BarnabasBackupRequest(call=msgspec.msgpack.encode(call))
-    responses = {each: await cluster.ask(request, 0, BarnabasBackupResponse, each) for each in cluster.nodes}
+    request = PrivateCallRequest(call=msgspec.msgpack.encode(call))
+    responses = {each: await cluster.ask(request, 0, PrivateCallResponse, each) for each in cluster.nodes}
     return ClusterSeries(
         call, {n: msgspec.msgpack.decode(each.reply, type=SeriesReply) for n, each in responses.items()}
     )

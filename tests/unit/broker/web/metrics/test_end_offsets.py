@@ -14,7 +14,7 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.registrations import Endpoint
 from broker.web.metrics import end_offsets
-from broker.web.metrics.end_offsets import AGAIN_S, FRESH_S, EndOffsets
+from broker.web.metrics.end_offsets import AGAIN_S, FRESH_S, OffsetCache
 from broker.web.metrics.page import Slices
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -117,7 +117,7 @@ class Page:
     def __init__(self, leaders: Leaders, image: MetadataImage) -> None:
         self.clock = ManualClock()
         self.image = image
-        self.ends = EndOffsets(leaders, self.clock)  # type: ignore[arg-type]
+        self.ends = OffsetCache(leaders, self.clock)  # type: ignore[arg-type]
 
     async def ask(self) -> dict[str, dict[int, int]]:
         read = {name: set(topic.partitions) for name, topic in self.image.topics.by_name.items()}

@@ -1,8 +1,7 @@
-"""BarnabasBackup: Barnabas's private API, the only one that is not Apache Kafka's. Despite its name, it is not only for
-backups.
+"""Barnabas's private API, the only one that is not Apache Kafka's. Metrics and logs call it BarnabasBackup.
 
 On a broker's listener, each request carries one call, encoded in MessagePack with a tag that names the call.
-`broker/api/handlers/barnabas_backup.py` chooses the handler by that tag. A broker advertises the API only to clients
+`broker/api/handlers/private_call.py` chooses the handler by that tag. A broker advertises the API only to clients
 that use certain client ids, such as `PRIVATE_CLIENT_ID` in `protocol/apis.py`.
 
 On a controller's listener, the API prevents a restored node from joining the original cluster. Each restore from a
@@ -22,13 +21,13 @@ ADMIN_CALLS_CLIENT_ID: Final = "__barnabas_admin"
 """The client id for the calls of administrators (`admin/broker_calls.py`). Nodes offer the API to this id."""
 
 
-class BarnabasBackupRequest(Message):
+class PrivateCallRequest(Message):
     SPEC: ClassVar = request(key=32000, versions="0", flexible="0+", listeners=("broker", "controller"))
 
     call: Annotated[bytes, Bytes("0+")] = b""
 
 
-class BarnabasBackupResponse(Message):
+class PrivateCallResponse(Message):
     SPEC: ClassVar = response(key=32000, versions="0", flexible="0+")
 
     error_code: Annotated[int, Int16("0+")] = 0

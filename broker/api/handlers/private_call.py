@@ -1,4 +1,4 @@
-"""Handles Barnabas's private API on a broker listener. The API is named BarnabasBackup, but is not only for backups.
+"""Handles Barnabas's private API on a broker listener.
 
 Each request contains one call, such as `CompareReplicas` or `RecopyLog`. Each call has a tag that names its type. The
 tag decides which component handles the call.
@@ -15,7 +15,7 @@ from typing import Final
 from broker.api.handlers.context import NodeServices, RequestContext
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
+from protocol.extensions.private_api import PrivateCallRequest, PrivateCallResponse, read_call_tag
 
 CLIENT_CALL_BYTES_MAX: Final = 1 << 16
 """The size limit for a call that the private API parses before it checks the sender's ClusterAction permission.
@@ -49,16 +49,16 @@ _HANDLERS: Final[dict[str, _Handler]] = {
 """The handlers of the private API's calls, by tag. Calls with any other tag go to the backup service."""
 
 
-async def handle(request: BarnabasBackupRequest, context: RequestContext) -> BarnabasBackupResponse:
+async def handle(request: PrivateCallRequest, context: RequestContext) -> PrivateCallResponse:
     if len(request.call) <= CLIENT_CALL_BYTES_MAX and (row := _CLIENT_CALLS.get(read_call_tag(request.call))):
         module, operation = row
         if operation is not None:
             context.require(operation, ResourceType.CLUSTER)
         handle_call = importlib.import_module(f"{__package__}.{module}").handle_call
-        return BarnabasBackupResponse(reply=await handle_call(request.call, context))
+        return PrivateCallResponse(reply=await handle_call(request.call, context))
     context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
     handler = _HANDLERS.get(read_call_tag(request.call), _call_backup)
-    return BarnabasBackupResponse(reply=await handler(context.node, request.call))
+    return PrivateCallResponse(reply=await handler(context.node, request.call))
 
 
 async def _call_backup(node: NodeServices, call: bytes) -> bytes:
