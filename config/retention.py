@@ -57,7 +57,8 @@ def is_reduction(key: str, before: Values, after: Values) -> bool:
     if key == POLICY:
         return not parse_policies(new) <= parse_policies(old)
     if key in SWITCHES:
-        return _normalize(new) == SWITCHES[key] != _normalize(old)
+        dangerous = SWITCHES[key]
+        return _normalize(new) == dangerous and _normalize(old) != dangerous
     policies = parse_policies(before[POLICY]) | parse_policies(after.get(POLICY))
     return parse_limit(new) < parse_limit(old) and LIMITS[key] in policies
 

@@ -3,7 +3,6 @@
 import asyncio
 import random
 from collections import Counter
-from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -30,7 +29,7 @@ QUICK = {"log.retention.check.interval.ms": "2000", "log.initial.task.delay.ms":
 
 
 async def run(cluster, line):
-    with patch("admin.effects.settings.time", SimpleNamespace(time=lambda: cluster.clock.wall_ms() / 1000)):
+    with patch("admin.effects.settings.now_ms", cluster.clock.wall_ms):
         return await run_command(cluster, *line.split())
 
 
