@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from itertools import batched
 from typing import Final
 
 from admin.migration.activity import Bounds
@@ -173,8 +174,7 @@ class Cluster:
 def read_configs(client: Client, resource_type: int, names: Collection[str]) -> dict[str, TopicConfig]:
     """Returns the settings of those topics or groups that exist, and whose settings the login may read."""
     resources, found = [Resource(resource_type, name) for name in names], {}
-    for start in range(0, len(resources), RESOURCES_PER_REQUEST):
-        some = resources[start : start + RESOURCES_PER_REQUEST]
+    for some in batched(resources, RESOURCES_PER_REQUEST, strict=False):
         for resource, entries in describe_configs(client, some, skips_deleted=True, skips_denied=True).items():
             values = {each.name: each.value for each in entries if each.value is not None}
             own = {each.name for each in entries if each.config_source in _OWN_SOURCES}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
+from itertools import batched
 from typing import Final
 
 import msgspec
@@ -82,7 +83,8 @@ class Destination(Fetcher):
         for name, settings in changes.items():
             condition = TopicCondition(self.topic_ids[name], {} if expected is None else expected[name])
             edits[Resource(TOPIC, name)] = {**settings, CONDITION_KEY: msgspec.json.encode(condition).decode()}
-        for resource, error in alter_many_configs(self.client, edits).items():
+        if refused := alter_many_configs(self.client, edits):
+            resource, error = next(iter(refused.items()))
             if error.code == CONDITION_FAILED:
                 raise TopicChangedError(f"{resource.name} was finished or changed here meanwhile")
             raise error
@@ -125,9 +127,9 @@ class Destination(Fetcher):
         """Makes one attempt at each partition's leader. The errors in the results may pass; others are raised."""
         results = dict.fromkeys(appends, CopyResult(ErrorCode.NOT_LEADER_OR_FOLLOWER, "it has no leader"))
         calls = [
-            (leader, tuple(partitions[start : start + APPENDS_PER_CALL]))
+            (leader, batch)
             for leader, partitions in self.group_by_leader(appends).items()
-            for start in range(0, len(partitions), APPENDS_PER_CALL)
+            for batch in batched(partitions, APPENDS_PER_CALL, strict=False)
         ]
         for call, some in zip(calls, self.client.map(partial(self._append_at, appends), calls), strict=True):
             results.update(zip(call[1], some, strict=True))

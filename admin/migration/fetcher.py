@@ -77,26 +77,44 @@ class Fetcher(Cluster):
             return covered
         self._searches = {key: each for key, each in self._searches.items() if positions.get(key) == each.position}
         wanted = partition_bytes or max(ROUND_BYTES // len(positions), PARTITION_BYTES_MIN)
-        sizes = [wanted, *(each for each in SMALLER_SIZES if each < wanted)]
-        first = [min(self._smaller_size, wanted)] if self._rounds < self._smaller_until_round else []
-        timeout = ProgressTimeout(self.client)
         with self.naming_errors():
-            for attempt, size in enumerate(chain(first, cycle(sizes))):
-                if attempt == len(first) + len(sizes) + self._extra_attempts:
-                    self._begin_searches(positions)
-                outcome = self._fetch_round(positions, size)
-                if found := outcome.found + self._cover_gaps(positions):
-                    break
-                if not outcome.has_batches:
-                    places = some_of(f"{key} at offset {offset}" for key, offset in positions.items())
-                    self.wait(timeout, outcome.problem or f"no records arrive from {places}", positions)
-                elif attempt < SEARCH_ATTEMPTS_MAX:
-                    timeout.extend()
+            found, size, has_retried = self._fetch_until_found(positions, wanted)
         self._rounds += 1
         self._last_served |= {each.partition: self._rounds for each in found}
-        if attempt:
-            self._smaller_size, self._smaller_until_round = size, self._rounds + SMALLER_ROUNDS * (size < wanted)
+        if has_retried:
+            self._remember_size(size, wanted)
         return found
+
+    def _fetch_until_found(
+        self, positions: Mapping[TopicPartition, int], wanted: int
+    ) -> tuple[list[Fetched], int, bool]:
+        """Tries the sizes in turn. Returns the results, the size that worked, and whether an attempt has failed."""
+        smaller = [each for each in SMALLER_SIZES if each < wanted]
+        sizes = [wanted, *smaller]
+        remembered = [min(self._smaller_size, wanted)] if self._rounds < self._smaller_until_round else []
+        sizes_to_try = chain(remembered, cycle(sizes))
+        attempts_for_all_sizes = len(remembered) + len(sizes)
+        timeout = ProgressTimeout(self.client)
+        attempt = 0
+        while True:
+            size = next(sizes_to_try)
+            if attempt == attempts_for_all_sizes + self._extra_attempts:
+                self._begin_searches(positions)
+            outcome = self._fetch_round(positions, size)
+            found = outcome.found + self._cover_gaps(positions)
+            if found:
+                return found, size, attempt > 0
+            if not outcome.has_batches:
+                places = some_of(f"{key} at offset {offset}" for key, offset in positions.items())
+                self.wait(timeout, outcome.problem or f"no records arrive from {places}", positions)
+            elif attempt < SEARCH_ATTEMPTS_MAX:
+                timeout.extend()
+            attempt += 1
+
+    def _remember_size(self, size: int, wanted: int) -> None:
+        """Lets the next rounds begin with a smaller size that has worked."""
+        self._smaller_size = size
+        self._smaller_until_round = self._rounds + SMALLER_ROUNDS if size < wanted else self._rounds
 
     def _cover_gaps(self, positions: Mapping[TopicPartition, int]) -> list[Fetched]:
         return [

@@ -1,4 +1,4 @@
-"""The state of one run, which its steps share.
+"""The state of one run, and of each of its plans, which the steps share.
 
 A topic with a problem is left as it is, and the steps continue with the others. If a topic is finished or deleted
 during a run, the run makes a new plan, and continues as a repeated command would.
@@ -6,7 +6,6 @@ during a run, the run makes a new plan, and continues as a repeated command woul
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
@@ -15,10 +14,11 @@ from typing import Final, Protocol
 from admin.migration.cluster import TopicChangedError
 from admin.migration.destination import Destination
 from admin.migration.fetcher import Fetcher
-from admin.migration.inventory import Choices, take_inventory
+from admin.migration.inventory import Choices, Inventory, take_inventory
 from admin.migration.plan import Action, TopicPlan
 from admin.migration.settings import TopicConfig
 from admin.migration.stored_state import StoredState
+from common.times import now_ms
 from protocol.ids import TopicPartition
 
 PLANS_MAX: Final = 20
@@ -36,15 +36,17 @@ class Reporter(Protocol):
         ...
 
 
-class Migration:
+class MigrationRun:
+    """Makes plans until a step completes, and keeps what outlasts a plan."""
+
     def __init__(self, source: Fetcher, destination: Destination, choices: Choices, reporter: Reporter) -> None:
         self.source, self.destination, self.choices, self.reporter = source, destination, choices, reporter
         self.stored = StoredState(destination)
         self.records: Counter[str] = Counter()
         self.sizes: Counter[str] = Counter()
 
-    def run[T](self, step: Callable[[Migration], T]) -> T:
-        """Plans, and returns the result of the step."""
+    def execute[T](self, step: Callable[[Migration], T]) -> tuple[T, dict[str, str]]:
+        """Plans, and returns the result of the step, with the problem of each topic that it has left as it is."""
         self.destination.check_support()
         for _ in range(PLANS_MAX - 1):
             try:
@@ -54,28 +56,40 @@ class Migration:
                 self.destination.client.pause(PLAN_PAUSE_S)
         return self._run_once(step)
 
-    def _run_once[T](self, step: Callable[[Migration], T]) -> T:
+    def _run_once[T](self, step: Callable[[Migration], T]) -> tuple[T, dict[str, str]]:
         inventory = take_inventory(self.source, self.destination, self.stored, self.choices)
-        self.cluster_id, self.bounds, self.skipped = inventory.cluster_id, inventory.bounds, inventory.skipped
         for pattern in inventory.doubtful_patterns:
             self.reporter.warn(
                 f"the login may not see all topics that match {pattern}. The source hides those that it may not "
                 "describe, and they are left out"
             )
-        self.plans = {each.name: each for each in inventory.plans}
-        self.problems = {each.name: each.problem for each in inventory.plans if each.problem}
-        self.configs: dict[str, TopicConfig] = {}
-        """The settings of the unfinished copies."""
-        self.uncopied: Counter[str] = Counter()
-        """The offsets that open transactions have kept from being copied."""
+        migration = Migration(self, inventory)
         try:
-            return step(self)
+            result = step(migration)
+            return result, migration.problems
         finally:
             for key, gap in sorted(self.source.gaps.items()):
                 self.reporter.warn(
                     f"the source serves no record at the offsets {gap.offsets[0]} to {gap.offsets[-1]}, at the end of "
                     f"the compacted {key}. They were skipped"
                 )
+
+
+class Migration:
+    """One plan of a run, with all that a step needs."""
+
+    def __init__(self, run: MigrationRun, inventory: Inventory) -> None:
+        self.source, self.destination, self.stored = run.source, run.destination, run.stored
+        self.choices, self.reporter = run.choices, run.reporter
+        self.records, self.sizes = run.records, run.sizes
+        """What the whole run has copied of each topic, also under earlier plans."""
+        self.cluster_id, self.bounds, self.skipped = inventory.cluster_id, inventory.bounds, inventory.skipped
+        self.plans = {each.name: each for each in inventory.plans}
+        self.problems = {each.name: each.problem for each in inventory.plans if each.problem}
+        self.configs: dict[str, TopicConfig] = {}
+        """The settings of the unfinished copies."""
+        self.uncopied: Counter[str] = Counter()
+        """The offsets that open transactions have kept from being copied."""
 
     def select(self, *actions: Action) -> list[TopicPlan]:
         return [each for name, each in self.plans.items() if each.action in actions and name not in self.problems]
@@ -99,4 +113,4 @@ class Migration:
 
     @staticmethod
     def read_clock_ms() -> int:
-        return round(time.time() * 1000)
+        return now_ms()

@@ -20,7 +20,7 @@ from admin.migration.fetcher import Fetcher
 from admin.migration.finish_step import finish, finish_without_source
 from admin.migration.groups import quote_empty, remember_groups
 from admin.migration.inventory import Choices
-from admin.migration.migration import Migration
+from admin.migration.migration import Migration, MigrationRun
 from admin.migration.plan import Action, TopicPlan
 from client.client import Client
 from client.errors import ClientError
@@ -99,16 +99,18 @@ def run(options: argparse.Namespace) -> int:
             return _finish_without_source(destination, choices, form)
         try:
             with _open_source(options) as source:
-                migration = Migration(Fetcher(source, options.source), destination, choices, _Reporter(options.yes))
+                fetcher = Fetcher(source, options.source)
+                migration_run = MigrationRun(fetcher, destination, choices, _Reporter(options.yes))
                 step = _check if options.check else _show_plan if options.dry_run else _copy
-                summary, failures = migration.run(partial(step, options=options, form=form))
+                (summary, failures), problems = migration_run.execute(partial(step, options=options, form=form))
         except SourceError as error:  # The usual report would name the destination's file of settings.
             _print_failures([str(error)])
             return FAILED
-    _print_failures([*(f"topic {name}: {problem}" for name, problem in sorted(migration.problems.items())), *failures])
+    topic_failures = [f"topic {name}: {problem}" for name, problem in sorted(problems.items())]
+    _print_failures([*topic_failures, *failures])
     if summary:
         note(summary, form)
-    return FAILED if migration.problems or failures else OK
+    return FAILED if problems or failures else OK
 
 
 def _open_source(options: argparse.Namespace) -> Client:
