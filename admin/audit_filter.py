@@ -70,9 +70,15 @@ class AuditFilter:
         """Returns a sentence about each name that matches none of the entries, and was probably misunderstood."""
         # An ACL for all names or for a prefix matches such a filter too.
         named = [each for each in found if not _is_broad_acl(each)]
-        unmatched = [each for each in self._users if not any(is_by_user(entry, each) for entry in found)]
-        for wanted, test in ((self._topics, concerns_topic), (self._groups, concerns_group)):
-            unmatched += [each for each in wanted if not any(test(entry, each) for entry in named)]
+        unmatched = []
+        for names, matches, entries in (
+            (self._users, is_by_user, found),
+            (self._topics, concerns_topic, named),
+            (self._groups, concerns_group, named),
+        ):
+            for name in names:
+                if not any(matches(entry, name) for entry in entries):
+                    unmatched.append(name)
         return list(filter(None, map(describe_misreading, unmatched)))
 
 

@@ -44,7 +44,8 @@ class AclChecker:
 
         An address must be in the form that every broker matches, because the cluster may have older nodes, or Kafka's.
         """
-        for problem in self.find_problems(wanted):
+        problem = next(iter(self.find_problems(wanted)), None)
+        if problem is not None:
             raise ClientError(f"Such an ACL would have no effect: {problem}")
         for host in sorted({entry.host for entries in wanted.values() for entry in entries}):
             if java_address(host) != host:

@@ -39,8 +39,8 @@ def refuse_protected(client: Client, names: Collection[str], action: str) -> Non
     """Raises RefusedError if one of the topics is protected, so that nobody is asked about a change that must fail."""
     if protected := sorted(list_protected(client).intersection(names)):
         raise RefusedError(ErrorCode.POLICY_VIOLATION, describe_protection(protected, action))
-    for reason in check_segment_list(client, names, action).values():
-        raise RefusedError(ErrorCode.POLICY_VIOLATION, reason)
+    if reasons := list(check_segment_list(client, names, action).values()):
+        raise RefusedError(ErrorCode.POLICY_VIOLATION, reasons[0])
 
 
 def check_segment_list(client: Client, names: Collection[str], action: str) -> dict[str, str]:

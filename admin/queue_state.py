@@ -6,7 +6,6 @@ leaders. Such a page lists a partition only while the group has members that con
 
 from __future__ import annotations
 
-import time
 import zlib
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -20,6 +19,7 @@ from client.client import Client
 from client.groups import Group
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import leaders, offsets_at, offsets_since
+from common.times import now_ms
 from protocol.constants import EARLIEST
 from protocol.ids import TopicPartition
 
@@ -70,7 +70,7 @@ def describe_queue(client: Client, group: Group, pages: NodePages, delay_ms: int
     leader_of = leaders(client, {each.partition.topic for each in lags})
     led = [each.partition for each in lags if leader_of.get(each.partition) is not None and each.end is not None]
     starts = offsets_at(client, led, EARLIEST)
-    young = offsets_since(client, led, time.time_ns() // 1_000_000 - delay_ms)[0] if delay_ms and led else {}
+    young = offsets_since(client, led, now_ms() - delay_ms)[0] if delay_ms and led else {}
     workers = {zlib.crc32(each.id.encode()): each.name for each in group.members}
     get_page = cache(pages.of)
     counts: Counter[JobState] = Counter()

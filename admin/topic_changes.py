@@ -200,7 +200,7 @@ def _describe_uncovered(
         )
         if new is not None:
             partitions = f"--topic={topic}:{','.join(map(str, new))}"
-            remedy += f"{' for each group' * (len(stopped) > 1)}: "
+            remedy += " for each group: " if len(stopped) > 1 else ": "
             remedy += command("group", "seek", partitions, "--to=start", names=[stopped[0].id])
         yield f"{_name(stopped)} (stopped, or using assign()) {_MAY_SKIP}. {remedy}"
     if refused := [each for each in readers if each.refusal is not None]:
@@ -208,4 +208,5 @@ def _describe_uncovered(
 
 
 def _name(readers: Collection[_Reader]) -> str:
-    return f"the group{'s' * (len(readers) > 1)} {some_of([each.id for each in readers])}"
+    noun = "groups" if len(readers) > 1 else "group"
+    return f"the {noun} {some_of([each.id for each in readers])}"

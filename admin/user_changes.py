@@ -115,11 +115,11 @@ def _run_steps(steps: Sequence[_Step]) -> None:
         return
     if len(steps) > 1 and (done or unknown):
         left = [each for each in steps if each not in done and each not in unknown]
-        sentences = [
-            f"{label}: {', '.join(each.text for each in some)}"
-            for label, some in (("Done", done), ("Unknown", unknown), ("Not done", left))
-            if some
-        ]
+        sentences = []
+        for label, some in (("Done", done), ("Unknown", unknown), ("Not done", left)):
+            if some:
+                texts = ", ".join(each.text for each in some)
+                sentences.append(f"{label}: {texts}")
         if step.remedy is not None:
             sentences.append(step.remedy)
         elif unknown or isinstance(failure, UnreachableError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import batched
 from typing import Final, NamedTuple
 
 from client.client import ANYONE, CONTROLLER, Client
@@ -135,9 +136,8 @@ def alter_many_configs(
     errors: dict[Resource, RefusedError] = {}
 
     def alter_at(owner: int) -> None:
-        for start in range(0, len(by_owner[owner]), RESOURCES_PER_REQUEST):
-            batch = dict(by_owner[owner][start : start + RESOURCES_PER_REQUEST])
-            errors.update(_alter(client, batch, owner, validate_only))
+        for batch in batched(by_owner[owner], RESOURCES_PER_REQUEST, strict=False):
+            errors.update(_alter(client, dict(batch), owner, validate_only))
 
     client.map_by_key(alter_at, by_owner)
     return errors

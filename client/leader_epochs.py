@@ -65,7 +65,8 @@ class LeaderEpochs:
 
     def needs_validation(self, partition: TopicPartition) -> bool:
         leader = self.of_leader(partition)
-        return NO_EPOCH < self._positions.get(partition, NO_EPOCH) < leader != self._validated.get(partition)
+        has_newer_leader = NO_EPOCH < self._positions.get(partition, NO_EPOCH) < leader
+        return has_newer_leader and leader != self._validated.get(partition)
 
     def validate(
         self, client: Client, leader: int, partitions: Collection[TopicPartition]

@@ -77,7 +77,8 @@ class Membership:
             (found,) = self._client.ask_at(address, request, DescribeGroupsResponse).groups
             check(found.error_code, found.error_message, "describe", group=group)
         except RefusedError as error:
-            self._failed_lookups += error.code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+            if error.code == ErrorCode.COORDINATOR_NOT_AVAILABLE:
+                self._failed_lookups += 1
             if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
                 raise
             return []

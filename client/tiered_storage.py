@@ -32,8 +32,8 @@ def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterato
         if leader is None:
             raise RefusedError(ErrorCode.LEADER_NOT_AVAILABLE, f"{partition} has no leader")
         key = f"{VERIFY_KEY}{partition.topic}:{partition.partition}:{offset}"
-        for part in ask_status(client, leader, key, VerifiedPart):
-            return part
+        if parts := ask_status(client, leader, key, VerifiedPart):
+            return parts[0]
         raise ClientError(f"broker {leader} cannot check remote segments: it has no store, or is another release")
 
     while offset is not None:

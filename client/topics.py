@@ -406,8 +406,8 @@ def add_partitions(
 
 def delete_topics(client: Client, names: Sequence[str]) -> None:
     """Deletes topics. Raises the error of the first one that is rejected."""
-    for error in delete_many_topics(client, names).values():
-        raise error
+    if failed := delete_many_topics(client, names):
+        raise next(iter(failed.values()))
 
 
 def delete_many_topics(client: Client, names: Sequence[str]) -> dict[str, ClientError]:

@@ -78,8 +78,10 @@ class Topology:
     def measure_overlap(self, replicas: Iterable[int]) -> Overlap:
         machines = racks = 0
         for one, other in () if self._is_flat else combinations(replicas, 2):
-            machines += self.machine_of(one) == self.machine_of(other)
-            racks += bool(self._racks) and self.rack_of(one) == self.rack_of(other)
+            if self.machine_of(one) == self.machine_of(other):
+                machines += 1
+            if self._racks and self.rack_of(one) == self.rack_of(other):
+                racks += 1
         return Overlap(machines, racks)
 
     def keeps_spread(self, replicas: Iterable[int], source: int, target: int) -> bool:
@@ -114,6 +116,8 @@ class Topology:
         machine, rack = self.machine_of(broker), self.rack_of(broker)
         machines = racks = 0
         for each in others:
-            machines += self.machine_of(each) == machine
-            racks += self.rack_of(each) == rack
+            if self.machine_of(each) == machine:
+                machines += 1
+            if self.rack_of(each) == rack:
+                racks += 1
         return Overlap(machines, racks)

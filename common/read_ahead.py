@@ -13,8 +13,8 @@ READS_AT_ONCE: Final = 16
 def read_ahead[K, T](read: Callable[[K], T], keys: Iterable[K], at_once: int = READS_AT_ONCE) -> Iterator[T]:
     """Yields `read(key)` for each key in order, while up to `at_once` reads run on threads.
 
-    Unlike `Executor.map`, it keeps at most `at_once` results in memory. After a read has raised an error to the caller,
-    no further read is started.
+    It keeps at most `at_once` results in memory. `Executor.map` with `buffersize` does too, but starts the next read
+    before it looks at a result. Here, a read that fails starts no other in its place.
     """
     if at_once == 1:
         yield from map(read, keys)

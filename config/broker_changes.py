@@ -178,7 +178,7 @@ def problems_of_change(before: NodeConfig, after: NodeConfig) -> list[str]:
 
 def _number_problems(before: NodeConfig, after: NodeConfig) -> Iterator[str]:
     for name in _AT_LEAST_ONE:
-        if after.value(name) == 0 != before.value(name):
+        if after.value(name) == 0 and before.value(name) != 0:
             yield f"{name} must be at least 1"
     for name in _POOLS:
         old, new = as_int(before.value(name)), as_int(after.value(name))

@@ -6,10 +6,10 @@ Counterparts: LoginManager, SaslClientAuthenticator.createSaslClient, SaslClient
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Protocol
 
+from common import times
 from credentials.errors import AuthenticationError, CredentialsError
 from credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
 from credentials.jaas import MODULE_OF_MECHANISM, LoginModule
@@ -24,10 +24,6 @@ if TYPE_CHECKING:
 
 NewClient = Callable[[str], "SaslClient"]
 """A function that creates the client side of a SASL exchange for a host name."""
-
-
-def _wall_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 def login_of_client(properties: Mapping[str, str], read: ReadFile) -> SaslLogin:
@@ -73,7 +69,7 @@ class SaslLogin:
         sasl: SaslProperties,
         mechanism: str,
         draw: Callable[[], bytes] = lambda: os.urandom(16),
-        now_ms: Callable[[], int] = _wall_ms,
+        now_ms: Callable[[], int] = times.now_ms,
     ) -> None:
         """Sets up the login for a mechanism, or raises CredentialsError.
 

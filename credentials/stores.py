@@ -7,12 +7,12 @@ DefaultSslEngineFactory.createKeystore and createTruststore.
 from __future__ import annotations
 
 import logging
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from common import times
 from credentials import jks, pem
 from credentials.certificates import read_certificate
 from credentials.errors import CredentialsError
@@ -118,7 +118,7 @@ def _key_entries(properties: Properties, read: ReadFile, now_ms: Now | None) -> 
     if password is None:
         raise CredentialsError(f"{KEYSTORE}.location is set, and {KEYSTORE}.password is not")
     with _about(place):
-        moment_ms = time.time_ns() // 1_000_000 if now_ms is None else now_ms()
+        moment_ms = times.now_ms() if now_ms is None else now_ms()
         entries = _binary_entries(content, password, key_password, moment_ms)
     if not entries:
         raise CredentialsError(f"{place}: there is no private key in it")

@@ -68,4 +68,6 @@ def _fit(record: FieldType, names: Set[str]) -> int:
     otherwise.
     """
     required = {name for name, each in record.members.items() if each.is_required}
-    return (required <= names <= record.members.keys()) + (names == record.members.keys())
+    if names == record.members.keys():
+        return 2
+    return 1 if required <= names <= record.members.keys() else 0

@@ -442,7 +442,8 @@ class LogDirectories:
         method before loading.
         """
         epoch, stored = read_manifest(self._files, directory.path)
-        for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
+        is_current = epoch != NO_EPOCH and epoch == directory.broker_epoch
+        for name, manifest in stored.items() if is_current else ():
             with suppress(FileNotFoundError, NotADirectoryError):
                 names = set(self._files.list_dir(directory.file(log_name(name))))
                 directory.manifests[name] = (

@@ -60,7 +60,9 @@ def describe_foreign(files: ReadableFiles, path: str) -> str | None:
     if not foreign:
         return None
     shown = ", ".join(map(ascii, foreign[:_NAMED_MAX]))
-    return f"it is named like a partition, but contains no log files ({shown}{', ...' * (len(foreign) > _NAMED_MAX)})"
+    if len(foreign) > _NAMED_MAX:
+        shown += ", ..."
+    return f"it is named like a partition, but contains no log files ({shown})"
 
 
 def return_foreign_files(files: Files, renamed: str, original: str) -> bool:

@@ -129,7 +129,8 @@ def count_loads(brokers: Iterable[int], partitions: Iterable[tuple[Sequence[int]
         for broker in replicas:
             load = loads.get(broker) or loads.setdefault(broker, Load())
             load.replicas += 1
-            load.leaders += broker == leader
+            if broker == leader:
+                load.leaders += 1
             load.bytes += size
     return loads
 
@@ -141,7 +142,8 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
         for broker, path in partition.directories.items():
             load = loads[broker, path]
             load.replicas += 1
-            load.leaders += broker == partition.leader
+            if broker == partition.leader:
+                load.leaders += 1
             load.bytes += partition.size
     return loads
 

@@ -98,8 +98,8 @@ def all_directories(
 ) -> list[Directory]:
     """Describes the log directories of the given brokers. Raises ClientError unless all of them respond."""
     directories, failures = describe_log_dirs(client, sorted(nodes), partitions)
-    for error in failures.values():
-        raise error
+    if failures:
+        raise next(iter(failures.values()))
     return directories
 
 

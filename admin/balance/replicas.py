@@ -145,7 +145,7 @@ class ReplicaBalancer:
         # The fewest moves result if the bins that have the most keep the remainder of the division.
         share, remainder = divmod(sum(counts), len(counts))
         order = sorted(self._bins, key=lambda each: (-counts[each], self._excess[each], self._counts[each]))
-        quotas = {each: share + (rank < remainder) for rank, each in enumerate(order)}
+        quotas = {each: share + 1 if rank < remainder else share for rank, each in enumerate(order)}
         targets = [each for each in reversed(order) if counts[each] < quotas[each]]
         for source in order:
             for target in targets:

@@ -119,4 +119,5 @@ def is_final(backup: PartitionBackup | None, registration: PartitionRegistration
     if backup is None or not backup.is_final:
         return False
     # Losing its leader costs a partition one epoch.
-    return registration.leader_epoch <= backup.leader_epoch + (registration.leader < 0)
+    allowed_epochs = 1 if registration.leader < 0 else 0
+    return registration.leader_epoch <= backup.leader_epoch + allowed_epochs

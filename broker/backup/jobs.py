@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from itertools import batched
 from typing import Final, NamedTuple
 
 import msgspec
@@ -324,9 +325,9 @@ def delete_expired(store: ObjectStore, backup_id: Uuid, latest: PointHeader) -> 
 def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str]) -> int:
     keys = (each.key for prefix in (POINTS, DATA, METADATA) for each in store.list(prefix) if each.key not in live)
     dead = sorted(key for key in keys if (number_of(key) or -1) in numbers)
-    for start in range(0, len(dead), DELETIONS_PER_CHECK):
+    for batch in batched(dead, DELETIONS_PER_CHECK, strict=False):
         confirm_store(store, backup_id)
-        store.delete(dead[start : start + DELETIONS_PER_CHECK])
+        store.delete(batch)
     return len(dead)
 
 

@@ -145,7 +145,8 @@ class DynamicConfig:
         """
         static, said = self.layers.static, self.config.min_insync_replicas
         wanted = static.min_insync_replicas
-        if MIN_INSYNC_REPLICAS in static.original and wanted != said != self._warned_min_isr:
+        is_overridden = MIN_INSYNC_REPLICAS in static.original and wanted != said
+        if is_overridden and said != self._warned_min_isr:
             logger.warning(
                 "min.insync.replicas=%d%s has no effect: the cluster has kept %d since its eligible leader replicas "
                 "are on. `barnabas config set cluster min.insync.replicas=%d` changes it",

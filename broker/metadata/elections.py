@@ -34,5 +34,7 @@ class ElectionCounts:
         if after.leader_recovery_state == RECOVERING and after.leader_epoch != before.leader_epoch:
             self.unclean_elections += 1
         if after.leader == self._node_id:
-            self.isr_shrinks += len(after.isr) < len(before.isr)
-            self.isr_expands += len(after.isr) > len(before.isr)
+            if len(after.isr) < len(before.isr):
+                self.isr_shrinks += 1
+            elif len(after.isr) > len(before.isr):
+                self.isr_expands += 1

@@ -241,7 +241,8 @@ class _MetadataFiles:
             check = SegmentVerification(
                 file, file.size(), base_offset, following, LeaderEpochs(), is_compacted=False
             ).run()
-            for hole in (*check.holes, *check.doubts):
+            if defects := (*check.holes, *check.doubts):
+                hole = defects[0]
                 if hole.evidence is Evidence.UNREADABLE:
                     return _IntactEnd(hole.start_offset, Damage.UNREADABLE, epoch)
                 data = file.pread(min(hole.end_position - hole.position, 1 << 20), hole.position)

@@ -220,8 +220,8 @@ class KafkaMetadataLog:
                 for path, size, base_offset, end_offset in segments:
                     file = open_uncached(log.files, path)
                     found = SegmentVerification(file, size, base_offset, end_offset, epochs).run()
-                    for defect in (*found.holes, *found.doubts):
-                        return str(defect)
+                    if defects := (*found.holes, *found.doubts):
+                        return str(defects[0])
                 damaged = (each for each in snapshots if read_intact_snapshot(log.files, log.directory, each) is None)
                 return next(map(file_name, damaged), None)
             except OSError as error:

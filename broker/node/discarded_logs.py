@@ -145,7 +145,8 @@ def set_logs_aside(
     Blocks on disk I/O. If it raises StartupError, nothing has been changed.
     """
     files = environment.files
-    for directory in directories.offline:
+    directory = next(iter(directories.offline), None)
+    if directory is not None:
         raise StartupError(
             f"{directory.path} is offline, and may have logs of the discarded history. Repair it, or remove it "
             "from log.dirs permanently"

@@ -180,7 +180,8 @@ class Peers:
                 if batch.base_offset < offset and offset != log.log_start_offset:
                     break
                 if batch.next_offset > end_offset:
-                    usable = usable or [batch] * (batch.base_offset >= end_offset)
+                    if not usable and batch.base_offset >= end_offset:
+                        usable = [batch]
                     break
                 if not log.may_have_gaps and not is_old:
                     # An offset and an epoch identify a batch, so one that an election has truncated never comes back.

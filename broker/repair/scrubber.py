@@ -159,13 +159,15 @@ class Scrubber:
         resumed = self._history.content.position
         names = sorted(self._manager.by_name, key=lambda each: _order(*each))
         self._total_bytes = sum(each.log.size_bytes for each in self._manager)
-        self._unchecked += not await self._scrub_metadata()
+        if not await self._scrub_metadata():
+            self._unchecked += 1
         for name in names:
             replica = self._manager.find(*name)
             if replica is not None and (resumed is None or _order(*name) >= _order(*resumed[:2])):
                 offset = resumed[2] if resumed is not None and resumed[:2] == name else 0
                 scrubbed = comparison.begin_log(replica, offset)
-                self._unchecked += not await self._scrub(replica, offset, scrubbed)
+                if not await self._scrub(replica, offset, scrubbed):
+                    self._unchecked += 1
                 if scrubbed is not None:
                     comparison.end_log(scrubbed)
                 self._last_read = name

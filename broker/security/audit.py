@@ -77,7 +77,10 @@ class AuditLog:
         """Writes a line for each change, and adds it to the history. `is_metadata` says that the controller has made
         the changes. A long list is spread over several iterations of the event loop, and later changes wait for it.
         """
-        time_ms, position = self._clock.wall_ms(), 2 * self._metadata_offset() + (not is_metadata)
+        time_ms = self._clock.wall_ms()
+        position = 2 * self._metadata_offset()
+        if not is_metadata:
+            position += 1
 
         def record_each() -> Iterator[None]:
             for each in changes:
@@ -106,7 +109,11 @@ class AuditLog:
         if self._next_turn is not None:
             self._next_turn.cancel()
         left = CHANGES_AT_ONCE
-        while self._pending and (left := left - len(list(islice(self._pending[0], left)))):
+        while self._pending:
+            recorded = list(islice(self._pending[0], left))
+            left -= len(recorded)
+            if not left:
+                break  # The first list may have more changes.
             self._pending.popleft()
         self._next_turn = asyncio.get_running_loop().call_soon(self._record_some) if self._pending else None
 

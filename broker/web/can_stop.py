@@ -112,8 +112,8 @@ class StopRoutes:
         controllers = self._node.quorum.cache.image.cluster.controllers
 
         def decide() -> HttpResponse:
-            for node in sorted(nodes - state.known_nodes() - controllers.keys()):
-                return _text(400, f"there is no node {node}")
+            if unknown := nodes - state.known_nodes() - controllers.keys():
+                return _text(400, f"there is no node {min(unknown)}")
             found = state.obstacles(allowances)
             return _text(503 if found else 200, describe_verdict(state.stopping, found))
 

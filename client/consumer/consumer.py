@@ -168,8 +168,8 @@ class Consumer:
         Each partition in `offsets` moves to the given offset. Each partition in `times` moves to the given timestamp in
         milliseconds, or to EARLIEST or LATEST.
         """
-        for partition in sorted({*offsets, *times} - {*self._assigned}):
-            raise self.last_error or IllegalStateError(f"No current assignment for partition {partition}")
+        if unassigned := {*offsets, *times} - {*self._assigned}:
+            raise self.last_error or IllegalStateError(f"No current assignment for partition {min(unassigned)}")
         found = self._list_offsets(times)
         late = dict.fromkeys((partition for partition, offset in found.items() if offset == UNKNOWN), LATEST)
         found |= self._list_offsets(late)

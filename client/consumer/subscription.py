@@ -101,7 +101,9 @@ def by_range(subscriptions: Subscriptions, counts: Mapping[str, int]) -> Shares:
         members = sorted(member for member, topics in subscriptions.items() if topic in topics)
         end = 0
         for index, member in enumerate(members):
-            start, end = end, end + count // len(members) + (index < count % len(members))
+            share, remainder = divmod(count, len(members))
+            start = end
+            end += share + 1 if index < remainder else share
             shares[member] += [TopicPartition(topic, number) for number in range(start, end)]
     return shares
 

@@ -14,7 +14,6 @@ trusts the CAs in the Kafka cluster's trust store (`ssl.truststore.*`).
 
 from __future__ import annotations
 
-import time
 from base64 import b64encode
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -24,6 +23,7 @@ from client.errors import ClientError
 from client.schemas import http_options
 from client.schemas.http_options import HttpOptions
 from client.settings import REGISTRY_URL
+from common.times import now_ms
 from credentials.errors import CredentialsError
 from credentials.keys import STORE_KEYS
 from credentials.outgoing import read_file
@@ -116,7 +116,7 @@ def _bearer(properties: Mapping[str, str]) -> Callable[[], str] | None:
     from credentials.bearer_source import BearerSource
     from credentials.sasl_properties import SaslProperties
 
-    tokens = BearerSource(SaslProperties(properties, read_file), lambda: time.time_ns() // 1_000_000)
+    tokens = BearerSource(SaslProperties(properties, read_file), now_ms)
     return lambda: f"Bearer {tokens.token()}"
 
 

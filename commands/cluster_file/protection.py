@@ -51,12 +51,15 @@ def _validate(client: Client, names: Sequence[str], running_brokers: Sequence[in
     existing = {each.name for each in all_topics(client)}.intersection(names)
     errors = protection.protect_topics(client, protection.read_inherited(client, existing, brokers), validate_only=True)
     new = [NewTopic(name, CLUSTER_DEFAULT, 1, configs=settings) for name in names if name not in existing]
-    for error in (*errors.values(), *create_topics(client, new, validate_only=True).values()):
-        raise protection.explain_refusal(error)
+    creation_errors = create_topics(client, new, validate_only=True)
+    if refusals := [*errors.values(), *creation_errors.values()]:
+        raise protection.explain_refusal(refusals[0])
 
 
 def _protect(client: Client, names: Sequence[str], running_brokers: Sequence[int] | None) -> None:
     brokers = _list_brokers(client, names, running_brokers)
-    for name, error in protection.protect_topics(client, protection.read_inherited(client, names, brokers)).items():
+    inherited = protection.read_inherited(client, names, brokers)
+    if refused := protection.protect_topics(client, inherited):
+        name, error = next(iter(refused.items()))
         raise RefusedError(error.code, f"topic {name}: {error}")
     protection.await_protection(client, names, brokers, is_protected=True)

@@ -363,7 +363,8 @@ def _refusals(client: Client, topics: Sequence[NewTopic], *, validate_only: bool
 
 
 def _create_missing(client: Client, topics: Sequence[NewTopic]) -> None:
-    for name, error in _refusals(client, topics, validate_only=False).items():
+    if refused := _refusals(client, topics, validate_only=False):
+        name, error = next(iter(refused.items()))
         raise RefusedError(error.code, f"topic {name}: {error}")
 
 

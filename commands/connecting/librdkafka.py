@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import logging
 import re
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from types import ModuleType
@@ -24,6 +23,7 @@ from commands.connecting.library_settings import library_settings
 from commands.terminal.rows import warn
 from common.escaping import escape
 from common.packages import install_command
+from common.times import now_ms
 from credentials.outgoing import PLAINTEXT, read_file
 
 TOLD_MAX: Final = 100
@@ -110,7 +110,7 @@ def _login(properties: Mapping[str, str]) -> dict[str, Any]:
     if mechanism == "OAUTHBEARER":
         from credentials.bearer_source import BearerSource
 
-        source = BearerSource(sasl, lambda: time.time_ns() // 1_000_000)
+        source = BearerSource(sasl, now_ms)
         return {**settings, "oauth_cb": lambda _: (source.token(), source.expires_ms / 1000, "", source.extensions)}
     module = sasl.find_module(mechanism)
     options = {} if module is None else module.options

@@ -264,8 +264,8 @@ def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: 
 def _check_topic(client: Client, name: str, values: Mapping[str, str | None], *, is_forced: bool) -> None:
     from admin.setting_guards import find_refusals  # which listing settings does not need
 
-    for error in find_refusals(client, [name], values, is_forced=is_forced).values():
-        raise error
+    if refused := find_refusals(client, [name], values, is_forced=is_forced):
+        raise next(iter(refused.values()))
 
 
 def listed_keys(text: str) -> list[str]:

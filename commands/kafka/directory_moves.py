@@ -68,8 +68,8 @@ class DirectoryMoves:
     def _observe(self) -> tuple[Paths, Paths]:
         """Returns the replicas' current log directories, and the directories to which they are being copied."""
         found, failures = describe_log_dirs(self._client, self.brokers, {name for name, _ in self._targets})
-        for error in failures.values():
-            raise error
+        if failures:
+            raise next(iter(failures.values()))
         return (
             {(name, each.broker): each.path for each in found for name in each.sizes},
             {(name, each.broker): each.path for each in found for name in each.future_sizes},
@@ -91,4 +91,5 @@ class DirectoryMoves:
                     elif refused[name].code != ErrorCode.REPLICA_NOT_AVAILABLE or time.monotonic() >= deadline_s:
                         raise ClientError(f"Failed to alter dir for {name}-{broker}: {refused[name]}")
                 left = {name: left[name] for name in refused}
-                time.sleep(PAUSE_S * bool(left))
+                if left:
+                    time.sleep(PAUSE_S)

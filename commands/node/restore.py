@@ -271,4 +271,5 @@ def _next_steps(
     for name, value in lacking.for_start.items():
         words += ["--override", f"{name}={value}"]
     # Overrides are not repeated, because they may be secrets.
-    return [*lines, f"{START_ADVICE}{' your --override options and' * bool(options.override)}: {shlex.join(words)}"]
+    overrides = " your --override options and" if options.override else ""
+    return [*lines, f"{START_ADVICE}{overrides}: {shlex.join(words)}"]

@@ -21,6 +21,7 @@ from commands.records.record_source import EndOfPartition, FailureKind, Partitio
 from commands.records.selection import describe_partitions
 from commands.records.time_range import TimeRange, TimeStart
 from commands.terminal.rows import warn
+from common.times import now_ms
 from protocol.ids import TopicPartition
 
 DISCOVERY_INTERVAL_S: Final = 10.0
@@ -68,7 +69,7 @@ def time_bounds(client: Client, partitions: Collection[TopicPartition], times: T
 
 
 def _is_past(times: TimeRange) -> bool:
-    return time.time() * 1000 >= times.timestamps.stop
+    return now_ms() >= times.timestamps.stop
 
 
 class BoundedReadLoop(ReadLoop[PartitionSource]):

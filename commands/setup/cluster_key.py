@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hmac
 import re
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -16,6 +15,7 @@ from client.addresses import parse_addresses
 from client.errors import ClientError
 from commands.setup.certificates import Authority, create_authority, decode_authority
 from commands.setup.plan import SetupError
+from common.times import now_ms
 from config.backup_secret import SECRET_VARIABLE, BackupSecret, parse_secret
 from config.definition import ConfigError
 from config.text_file import decode_text
@@ -183,7 +183,7 @@ def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
     independently on different hosts can be ordered. If the key already has a revision later than the current time, the
     new revision is the key's highest revision plus one.
     """
-    return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
+    return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, now_ms())))
 
 
 def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:

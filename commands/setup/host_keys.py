@@ -129,7 +129,8 @@ def _find_installed(
         key = _remove_later_variables(key)
     # An interrupted command has applied a part of the stored key, and an older release may have applied it all.
     controllers = settings.get("controller.quorum.bootstrap.servers")
-    if ",".join(key.controllers) != controllers == ",".join(stored.controllers):
+    has_stored_controllers = controllers == ",".join(stored.controllers)
+    if has_stored_controllers and controllers != ",".join(key.controllers):
         key = replace(key, brokers=stored.brokers, controllers=stored.controllers)
     url = settings.get(URL_KEY, "").strip() or None
     if url == key.backup_url:

@@ -86,13 +86,16 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:
         files.append((installation.node_variables, old.backup_variables, key.backup_variables))
-    return [
-        f"{file} does not have the key's {name}, and stays so. Unless that is your edit, repeat the option that has "
-        "set it, with `barnabas init` on this machine"
-        for file, before, after in files
-        for name, value in after.items()
-        if exists(file) and before.get(name) == value != read_settings(file).get(name)
-    ]
+    warnings = []
+    for file, before, after in files:
+        for name, value in after.items():
+            is_unchanged = before.get(name) == value
+            if is_unchanged and exists(file) and read_settings(file).get(name) != value:
+                warnings.append(
+                    f"{file} does not have the key's {name}, and stays so. Unless that is your edit, repeat the option "
+                    "that has set it, with `barnabas init` on this machine"
+                )
+    return warnings
 
 
 def build_notice(

@@ -54,7 +54,8 @@ class Printer:
             yield _join(cells, columns, layout)
             yield from (_INDENT + each for each in below)
         if layout.hidden or is_shortened:
-            hidden = f"Not shown: {', '.join(columns[each].title() for each in layout.hidden)}. " * bool(layout.hidden)
+            titles = ", ".join(columns[each].title() for each in layout.hidden)
+            hidden = f"Not shown: {titles}. " if layout.hidden else ""
             yield from _wrap(f"{hidden}To see everything, add --json or widen the terminal.", self._width)
 
     def _format_head(self, columns: Sequence[Column], layout: Layout) -> Iterator[str]:

@@ -48,7 +48,9 @@ class Parser:
 
     def parse(self, node: Any) -> Type:
         root = self._type(node, "", _Where())
-        for name, (_, where) in self._awaited.items():
+        if self._awaited:
+            name = next(iter(self._awaited))
+            _, where = self._awaited[name]
             raise MissingReferenceError(f"{where} uses the type {shown(name)}, which is not defined.", name)
         for first, second in self._repeated:
             check_same(first, second)

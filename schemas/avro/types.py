@@ -58,5 +58,8 @@ class Type:
 
     def __str__(self) -> str:
         if self.kind == "union":
-            return f"[{', '.join(each.label[:100] for each in self.members[:10])}{', ...' * (len(self.members) > 10)}]"
+            labels = [each.label[:100] for each in self.members[:10]]
+            if len(self.members) > 10:
+                labels.append("...")
+            return f"[{', '.join(labels)}]"
         return f"{self.kind} {self.name[:200]}".rstrip()

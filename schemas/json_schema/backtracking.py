@@ -61,7 +61,9 @@ def longest_text(tokens: Sequence[re.Match[str]]) -> float:
 
 
 def _group(opening: str, branches: list[list[_Part]], captures: int) -> _Part:
-    points = len(branches) + bool(_CAPTURES.fullmatch(opening)) + sum(each.points for one in branches for each in one)
+    points = len(branches) + sum(each.points for one in branches for each in one)
+    if _CAPTURES.fullmatch(opening):
+        points += 1
     rate = sum(each.rate for one in branches for each in one)
     # Look-arounds and atomic groups keep a copy of all captures.
     if opening in _LOOKAROUNDS:

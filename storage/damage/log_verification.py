@@ -44,7 +44,8 @@ def shows_compaction(segments: Sequence[Segment]) -> bool:
         for batch in segment.intact_batches(0):
             # Old formats have no epoch, and neither has the empty batch that `fsck` puts in for a loss.
             if batch.partition_leader_epoch >= 0:
-                gaps += batch.base_offset > expected
+                if batch.base_offset > expected:
+                    gaps += 1
                 if batch.records_count <= batch.last_offset_delta or gaps > DOUBTS_MAX:
                     return True
             expected = batch.next_offset

@@ -108,11 +108,13 @@ def read_records(log: ReadableLog, start_offset: int, end_offset: int) -> RangeR
 
     The range is cut short after RECORDS_MAX records, or at the end of a segment.
     """
-    for segment, segment_end in _list_segments(log, start_offset, end_offset):
-        with suppress(OSError, ApiError, DecodeError):
-            return _hash_records(log, segment, segment_end, start_offset, min(segment_end, end_offset))
-        return UnreadableRange(segment_end)
-    return UnreadableRange(end_offset)
+    first = next(iter(_list_segments(log, start_offset, end_offset)), None)
+    if first is None:
+        return UnreadableRange(end_offset)
+    segment, segment_end = first
+    with suppress(OSError, ApiError, DecodeError):
+        return _hash_records(log, segment, segment_end, start_offset, min(segment_end, end_offset))
+    return UnreadableRange(segment_end)
 
 
 def hash_record(record: Record, *, is_control: bool) -> int:

@@ -19,6 +19,7 @@ from client.quotas import alter_quotas
 from client.reassignments import reassign
 from client.topics import NewTopic, add_partitions, create_topic, delete_topic_with_id
 from common.listing import some_of
+from common.times import now_ms
 from config.broker_changes import find_broker_key
 from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS
@@ -165,7 +166,7 @@ class Bridge:
             plan_reassignments(cluster, tree),
             plan_elections(cluster, tree),
         ]
-        changes = [*plan_brokers(cluster, tree, self._protocol, round(time.time() * 1000))]
+        changes = [*plan_brokers(cluster, tree, self._protocol, now_ms())]
         changes += (change for plan in plans for change in plan.changes)
         self._session.apply([*changes, *changed.notes], tree)
         return [admin_request for plan in plans for admin_request in plan.requests]

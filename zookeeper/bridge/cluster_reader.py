@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import partial
+from itertools import batched
 from typing import Final
 
 from client.client import Client
@@ -89,8 +90,8 @@ class ClusterReader:
         turn, self._turn = self._turn[:TOPICS_PER_POLL], self._turn[TOPICS_PER_POLL:]
         known = {path.removeprefix(f"{TOPIC_CONFIGS}/") for path in (*turn, *altered) if path.startswith(TOPIC_CONFIGS)}
         names = sorted(new | known)
-        for start in range(0, len(names), TOPICS_A_REQUEST):
-            self._read(TOPIC, names[start : start + TOPICS_A_REQUEST], TOPIC_CONFIGS, OF_TOPIC)
+        for batch in batched(names, TOPICS_A_REQUEST, strict=False):
+            self._read(TOPIC, batch, TOPIC_CONFIGS, OF_TOPIC)
 
     def _read_brokers(self, names: Sequence[str], altered: Iterable[str]) -> None:
         """Reads the settings of all brokers that are new or in `altered`.

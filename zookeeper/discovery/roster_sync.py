@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from broker.environment.errors import StartupError
+from common.times import now_ms
 from config.checks import find_key
 from config.node_config import NodeConfig
 from config.zookeeper import CONNECT
@@ -162,7 +163,7 @@ class RosterSync:
             highest_id=max(quorum.cache.image.cluster.brokers, default=-1),
             leaderless_s=min(raft.leader_silence_s, time.monotonic() - self._began_s),
             was_listed=self._was_listed,
-            now_ms=round(time.time() * 1000),
+            now_ms=now_ms(),
         )
 
     async def _keep(self, step: KeepRoster) -> None:

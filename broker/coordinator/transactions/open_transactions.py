@@ -167,7 +167,8 @@ class OpenTransactions:
             self._due[replica] = None
             return
         is_commit = outcome is Outcome.COMMIT
-        epoch = min(found.producer_epoch + (outcome is Outcome.ABORT_AND_FENCE), EPOCH_MAX)
+        epoch = found.producer_epoch + 1 if outcome is Outcome.ABORT_AND_FENCE else found.producer_epoch
+        epoch = min(epoch, EPOCH_MAX)
         coordinator_epoch = max(replica.log.producer_state.producers[found.producer_id].coordinator_epoch, 0)
         marker = TransactionMarker(found.producer_id, epoch, coordinator_epoch, is_commit, RECOVERY_MARKER_VERSION)
         await resolve(self._markers.write_markers([(marker, replica.topic_partition)]))

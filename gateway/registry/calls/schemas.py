@@ -60,9 +60,10 @@ def subjects(call: Call) -> list[str]:
 
 def by_guid(call: Call) -> dict[str, Any]:
     guid = call.request.names["guid"].lower()
-    for version in call.state.with_guid(guid):
-        return {"guid": guid, **call.content_of(version)}
-    raise errors.no_schema(guid)
+    versions = call.state.with_guid(guid)
+    if not versions:
+        raise errors.no_schema(guid)
+    return {"guid": guid, **call.content_of(versions[0])}
 
 
 def ids_of_guid(call: Call) -> list[dict[str, Any]]:

@@ -12,7 +12,6 @@ long it was paused.
 from __future__ import annotations
 
 import logging
-import time
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -21,6 +20,7 @@ from client.configs import TOPIC, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.offsets import offsets_from
 from client.topics import NewTopic, create_replicated_topic
+from common.times import now_ms
 from gateway.registry.options import Options
 from gateway.registry.state.records import TopicRecord
 from protocol.acls import Operation
@@ -141,8 +141,8 @@ class SchemasTopic:
         reject the batch, and the result is None. Or the broker may treat the batch as a duplicate, and return the
         offset of the other registry's batch. Retrying is harmless.
         """
-        now_ms = time.time_ns() // 1_000_000
-        records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]
+        timestamp = now_ms()
+        records = [Record(place, timestamp, key, value) for place, (key, value) in enumerate(changes)]
         batch = build_batch(records, producer_id=SCHEMAS_PRODUCER_ID, producer_epoch=0, base_sequence=sequence)
         data = ProduceRequest.PartitionProduceData(index=0, records=batch)
         topics = [ProduceRequest.TopicProduceData(name=self._options.topic, partition_data=[data])]

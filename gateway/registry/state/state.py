@@ -89,9 +89,8 @@ class State:
         return self._ids.get(context, {}).get(id, {})
 
     def with_id(self, context: str, id: int) -> Version | None:
-        for versions in self.uses(context, id).values():
-            return versions[-1]
-        return None
+        versions = next(iter(self.uses(context, id).values()), None)
+        return None if versions is None else versions[-1]
 
     def with_guid(self, guid: str) -> list[Version]:
         """Returns the stored schemas with this GUID. If several versions share a schema id, only one of those versions

@@ -111,8 +111,9 @@ def _reset(kind: _Kind, call: Call, cluster: Cluster) -> Response:
 def _change(call: Call, owner: _Owner, changes: _Changes) -> Response:
     if owner.resource.name:  # The defaults of all brokers list only the settings that are set.
         (entries,) = describe_configs(call.client, [owner.resource]).values()
-        for name in sorted({each.name for each in changes.data} - {entry.name for entry in entries}):
-            raise ApiError(NOT_FOUND, f"Config {name} cannot be found for {owner.resource.name}.")
+        unknown = {each.name for each in changes.data} - {entry.name for entry in entries}
+        if unknown:
+            raise ApiError(NOT_FOUND, f"Config {min(unknown)} cannot be found for {owner.resource.name}.")
     wanted = {each.name: None if each.operation == "DELETE" else each.text for each in changes.data}
     values = {name: text for name, text in wanted.items() if text is not None}
     alter_configs(call.client, owner.resource, values, wanted.keys() - values, validate_only=changes.validate_only)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from codecs import BOM_UTF8
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from itertools import batched
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -88,9 +89,9 @@ async def _answers(
     try:
         while piece is not None:
             objects, failure = _split(splitter, piece)
-            for start in range(0, len(objects), TOGETHER_MAX):
+            for batch in batched(objects, TOGETHER_MAX, strict=False):
                 stream.caller = await callers.of(request)  # A login may end before the stream does.
-                yield await stream.write(objects[start : start + TOGETHER_MAX])
+                yield await stream.write(batch)
             if failure is not None:
                 raise failure
             request.hold(splitter.held_bytes)

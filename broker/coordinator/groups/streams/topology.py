@@ -104,7 +104,8 @@ def check_topology(topology: StreamsGroupHeartbeatRequest.Topology) -> None:
     if len({each.subtopology_id for each in topology.subtopologies}) < count:
         raise invalid("Two subtopologies have the same id.")
     for subtopology in topology.subtopologies:
-        for problem in _validation_errors(subtopology):
+        problem = next(_validation_errors(subtopology), None)
+        if problem is not None:
             raise invalid(problem)
 
 

@@ -3,7 +3,6 @@
 import json
 import shutil
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -168,7 +167,7 @@ def test_a_cluster_that_is_lost_during_a_move_is_restored_from_the_previous_back
 def test_the_later_move_wins_even_if_its_hosts_clock_is_behind(owner, monkeypatch):
     first, second = owner.nodes
     steps.move_backup(owner, host=first)
-    monkeypatch.setattr(cluster_key, "time", SimpleNamespace(time_ns=lambda: 0))
+    monkeypatch.setattr(cluster_key, "now_ms", lambda: 0)
     steps.move_backup(owner, host=second)
     check_cluster(owner)
 
