@@ -201,6 +201,10 @@ cub zk-ready localhost:2181 30
 class CommandParser(argparse.ArgumentParser):
     """An argument parser whose help ends with examples. The help of its subparsers does too."""
 
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        options.setdefault("suggest_on_error", True)
+        super().__init__(*arguments, **options)
+
     def format_help(self, *arguments: Any, **options: Any) -> str:
         text = super().format_help(*arguments, **options)  # Python 3.15 passes a formatter.
         return text + examples_text(self.prog, has_actions=self._subparsers is not None)

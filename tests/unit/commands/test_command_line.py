@@ -131,6 +131,7 @@ def test_a_missing_or_unknown_command_shows_the_valid_ones(capsys: pytest.Captur
         ([], "start a node"),
         (["topic"], "describe"),
         (["topc", "list"], "there is no command topc; did you mean topic?"),
+        (["topic", "lsit"], "maybe you meant 'list'?"),
         (["topic", "consume", "orders"], "did you mean `barnabas consume TOPIC`?"),
         (["topic", "list", "--brokers", "host1.invalid"], "address is -b HOST:PORT"),
     ):
