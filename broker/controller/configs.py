@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
 
-from broker.controller.copies import check_condition, require_copy, without_migration
+from broker.controller.copies import check_condition, without_migration
 from broker.controller.eligibility import add_min_isr_changes
 from broker.controller.event_queue import Steps
 from broker.controller.protection import check_settings, skip_kept_resets
@@ -73,12 +73,11 @@ def incremental_alter_configs(
             _check_resource(key, counts[key])
             check_keys([config.name for config in resource.configs])
             check_values([each.name for each in resource.configs if lacks_value(each.config_operation, each.value)])
-            if is_migration and CONDITION_KEY in operations:
+            may_change_marker = is_migration and CONDITION_KEY in operations
+            if may_change_marker:
                 check_condition(view.image, key, operations.pop(CONDITION_KEY)[1] or "")
-            elif is_migration and operations.keys() == {SOURCE_KEY} and operations[SOURCE_KEY][1] is not None:
-                require_copy(view.image, key.name)  # The command of 0.9.0 updates a marker, and sends no condition.
             altered = altered_records(view, key, operations)
-            records += altered if is_migration else without_migration(altered)
+            records += altered if may_change_marker else without_migration(altered)
         except ApiError as failure:
             error = ResultError.of(failure)
         response.responses.append(

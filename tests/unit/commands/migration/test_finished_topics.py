@@ -151,7 +151,7 @@ def test_the_controller_refuses_changes_whose_condition_does_not_hold(cluster):
 
         for function, message in (
             (change(encode(topic_id)), "is not an unfinished copy"),
-            (change(None), "is not an unfinished copy"),  # As 0.9.0 updates a marker.
+            (change(None), "Only `barnabas migrate topics` sets and removes"),
             (change(encode(bytes(16), {SOURCE_KEY: None})), "was deleted"),
             (change(encode(topic_id, {SOURCE_KEY: None, "retention.ms": None})), "retention.ms .* has changed"),
             (change("{"), "malformed"),
