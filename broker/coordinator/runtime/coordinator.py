@@ -226,10 +226,6 @@ class Coordinator[S: CoordinatorShard]:
     def is_active(self) -> bool:
         return self._partitions is not None
 
-    @property
-    def runtime_counters(self) -> RuntimeCounters:
-        return self.runtime.counters
-
     def active_shards(self) -> list[S]:
         return self.runtime.active_shards()
 

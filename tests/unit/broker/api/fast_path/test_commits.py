@@ -107,7 +107,7 @@ async def history(directory, codec, use_general_path):
         files = [bytes(segment.file().pread(segment.size, 0)) for segment in replica.log.segments]
         counts = shard.store.committed.count, shard._end_offset, groups.counters.offset_commits
         stats = replica.stats.messages_in, replica.stats.bytes_in, replica.stats.total_produce_requests
-        return responses, fetched, files, shard.hard_state(), counts, stats, groups.runtime_counters.records_written
+        return responses, fetched, files, shard.hard_state(), counts, stats, groups.runtime.counters.records_written
 
 
 @pytest.mark.parametrize("codec", ["0", "3"])

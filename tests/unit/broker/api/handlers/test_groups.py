@@ -264,7 +264,7 @@ async def test_only_the_committing_connection_waits_for_its_pending_commit(node:
     request = OffsetFetchRequest(group_id=GROUP, topics=None)
     groups.send(OffsetCommitRequest(group_id=GROUP, topics=[commit_topic("t", 0, 10)]), 9)
     groups.send(request, 7)
-    await until(lambda: node.services.groups.runtime_counters.records_written == 2)
+    await until(lambda: node.services.groups.runtime.counters.records_written == 2)
     async with connected(node) as monitor:
         assert (await monitor.ask(request, 7, OffsetFetchResponse)).topics[0].partitions[0].committed_offset == 9
     node.replicas.resume_high_watermarks()

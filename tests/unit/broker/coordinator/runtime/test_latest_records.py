@@ -172,7 +172,7 @@ async def test_only_the_last_record_of_each_key_is_replayed(monkeypatch: pytest.
     assert len(replayed) == 11
     assert replayed == sorted(replayed)
     assert bench.offsets("other") == {("t", 0): 1999}
-    assert bench.coordinator.runtime_counters.records_loaded == len(bench.log.records(PARTITION))
+    assert bench.coordinator.runtime.counters.records_loaded == len(bench.log.records(PARTITION))
 
 
 @pytest.mark.usefixtures("_either_way")
