@@ -42,7 +42,7 @@ PARTITIONS = 10_000
 
 class WatchedNode(BarnabasNode):
     def command(self) -> list[str]:
-        return ["bench.watched_turns" if word == "broker" else word for word in super().command()]
+        return ["bench.watched_turns" if word == "barnabas" else word for word in super().command()]
 
 
 @contextmanager

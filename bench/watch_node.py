@@ -26,4 +26,4 @@ async def sample_on_signal(self: LagMonitor) -> None:
 
 if __name__ == "__main__":
     LagMonitor.sample = sample_on_signal  # type: ignore[method-assign]
-    runpy.run_module("broker", run_name="__main__")
+    runpy.run_module("barnabas", run_name="__main__")

@@ -60,4 +60,4 @@ if __name__ == "__main__":
     sys.path[0] = os.getcwd()
     # After one write that a busy machine has delayed, the node would time all its writes for half a minute.
     vars(importlib.import_module("broker.replication.directories.slow_directories"))["SLOW_WRITE_S"] = math.inf
-    runpy.run_module("broker", run_name="__main__", alter_sys=True)
+    runpy.run_module("barnabas", run_name="__main__", alter_sys=True)

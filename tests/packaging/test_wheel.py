@@ -67,7 +67,7 @@ def test_holds_one_package_and_no_tests(wheel: Path) -> None:
     assert {f"{metadata}/licenses/LICENSE", f"{metadata}/licenses/NOTICE"} <= set(names)
     assert len(names) == len(set(names))
     assert "barnabas/py.typed" in names
-    assert "barnabas/_app/broker/__main__.py" in names
+    assert "barnabas/_app/broker/__init__.py" in names
     assert "barnabas/_app/gateway/console/templates/base.html" in names
     assert "barnabas/_app/admin/watch/barnabas-watch.service" in names
     assert not [name for name in names if "tests" in name.split("/") or Path(name).name.startswith("test_")]

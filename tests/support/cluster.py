@@ -48,7 +48,7 @@ class ClusterNode(ServerProcess):
         self.port, self.controller_port = free_ports(2)
         self.extra = dict(extra)
         self.flags: Sequence[str] = ()  # of `serve`
-        self.module = "broker"
+        self.module = "barnabas"
         self.is_kafka = False
         """Whether Apache Kafka runs on this node's files."""
 

@@ -19,7 +19,7 @@ from tests.support.processes import end_of
 from tests.support.waiting import DEADLINE_S, Deadline
 
 ROOT = Path(__file__).resolve().parents[2]
-BARNABAS = (sys.executable, "-m", "broker")
+BARNABAS = (sys.executable, "-m", "barnabas")
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 
 

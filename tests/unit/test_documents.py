@@ -31,7 +31,7 @@ def folders() -> list[str]:
 def test_the_table_of_broker_packages_has_the_order_of_the_import_contract() -> None:
     contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
     [layers] = [contract["layers"] for contract in contracts if contract.get("containers") == ["broker"]]
-    assert folders() == [layer for layer in layers if layer != "__main__"]
+    assert folders() == layers
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ import runpy
 from broker.network.server import handshake_queue
 assert handshake_queue.AUTHENTICATION_TIMEOUT_S and handshake_queue.SHORT_TIMEOUT_S
 handshake_queue.AUTHENTICATION_TIMEOUT_S = handshake_queue.SHORT_TIMEOUT_S = {NEVER_S}
-runpy.run_module("broker", run_name="__main__")
+runpy.run_module("barnabas", run_name="__main__")
 """
 """That timeout would also close the connections that the node has failed to refuse."""
 

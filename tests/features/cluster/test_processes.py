@@ -69,7 +69,7 @@ class Host:
 
     def start(self) -> None:
         with self.log_file.open("ab") as log:
-            line = [sys.executable, "-m", "broker", "serve", *self.flags, str(self.file)]
+            line = [sys.executable, "-m", "barnabas", "serve", *self.flags, str(self.file)]
             self.process = psutil.Popen(
                 [*line, "--processes", str(self.count)],
                 cwd=ROOT,

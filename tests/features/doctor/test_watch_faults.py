@@ -201,7 +201,7 @@ def test_a_filling_disk_on_a_node_whose_day_has_two_seconds(tmp_path):
     node = BarnabasNode(tmp_path, {"log.dirs": str(disk / "data")})
     program = (
         "import runpy, broker.node.disk_forecast as forecast; forecast.WINDOW_S = 2; forecast.STEP_S = 0.25; "
-        "runpy.run_module('broker', run_name='__main__')"
+        "runpy.run_module('barnabas', run_name='__main__')"
     )
 
     def fill_and_check():

@@ -77,7 +77,7 @@ def output(line: list[str], kdc: Kdc, *, fails: bool = False) -> str:
 
 
 def test_barnabas_commands_authenticate_with_kerberos(kdc: Kdc, node: BarnabasNode) -> None:
-    tool = [sys.executable, "-m", "broker", "kafka-topics"]
+    tool = [sys.executable, "-m", "barnabas", "kafka-topics"]
     output([*tool, *login(kdc, node, "alice"), "--create", "--topic", "own"], kdc)
     assert "own" in output([*tool, *login(kdc, node, "alice"), "--list"], kdc)
     # The ticket determines the principal, so another user sees nothing.
@@ -112,7 +112,7 @@ def test_nodes_authenticate_to_each_other_with_kerberos(
             f"sasl.jaas.config={jaas(kdc.keytab('alice'), 'alice')}\n"
         )
         login = ["--bootstrap-server", cluster.bootstrap, "--command-config", str(file)]
-        tool = [sys.executable, "-m", "broker", "kafka-topics", *login]
+        tool = [sys.executable, "-m", "barnabas", "kafka-topics", *login]
         output([*tool, "--create", "--topic", "t"], kdc)
         described = [*tool, "--describe", "--topic", "t"]
         wait_until(lambda: re.search(r"Isr: \d,\d,\d", output(described, kdc)), "all are in sync")

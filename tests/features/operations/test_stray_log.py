@@ -60,7 +60,7 @@ def test_the_recipe_copies_the_records_into_the_cluster(tmp_path):
 
         def run(block):
             places = {
-                "barnabas ": f"{sys.executable} -m broker ",
+                "barnabas ": f"{sys.executable} -m barnabas ",
                 "localhost:9192": rescue.bootstrap,
                 " data/": f" {cluster.data}/",
                 " rescue": f" {rescue.data}",

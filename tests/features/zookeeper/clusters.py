@@ -112,7 +112,7 @@ class OldCluster:
 
     def migrate(self, *flags: str, configs: list[str] | None = None) -> subprocess.CompletedProcess[str]:
         """`barnabas migrate zookeeper`, with the files of all brokers."""
-        line = [sys.executable, "-m", "broker", "migrate", "zookeeper", self.address, *flags]
+        line = [sys.executable, "-m", "barnabas", "migrate", "zookeeper", self.address, *flags]
         line += ["--config", *(self.configs if configs is None else configs)]
         return subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=COMMAND_DEADLINE_S, check=False)
 

@@ -75,7 +75,7 @@ def empty(zookeeper: ZooKeeperServer) -> None:
 
 def tool(*words: str) -> str:
     return subprocess.run(
-        [sys.executable, "-m", "broker", *words], cwd=ROOT, check=True, capture_output=True, text=True
+        [sys.executable, "-m", "barnabas", *words], cwd=ROOT, check=True, capture_output=True, text=True
     ).stdout
 
 

@@ -95,7 +95,7 @@ def test_a_broker_that_starts_meanwhile_is_noticed(address: str, configs: list[P
 
 def run_until_done(address: str, *arguments: str) -> None:
     """Kills the command later each time, until it ends by itself."""
-    line = [sys.executable, "-m", "broker", "migrate", "zookeeper", address, *arguments]
+    line = [sys.executable, "-m", "barnabas", "migrate", "zookeeper", address, *arguments]
     wait_s, ended = 0.3, False
     while not ended:
         process = subprocess.Popen(line, cwd=ROOT, stdout=subprocess.DEVNULL)

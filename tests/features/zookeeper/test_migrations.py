@@ -139,7 +139,7 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
     old.start_new()
     assert content.listed(old.bootstrap, tools) == listed
     assert content.records(old.bootstrap) == records
-    line = [sys.executable, "-m", "broker", "migrate", "zookeeper", "--finalize", "--bootstrap-server", old.bootstrap]
+    line = [sys.executable, "-m", "barnabas", "migrate", "zookeeper", "--finalize", "--bootstrap-server", old.bootstrap]
     final = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, check=False)
     assert final.returncode == 0, final.stderr
     content.write_transactions(old.bootstrap, "settled", range(18, 24))

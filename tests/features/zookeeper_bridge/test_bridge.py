@@ -40,7 +40,7 @@ class BridgeProcess:
     def __init__(self, directory: Path, address: str, bootstrap: str, options: Sequence[str] = ()) -> None:
         self._log = directory / f"bridge-{len([*directory.glob('bridge-*')])}.log"
         with self._log.open("wb") as log:
-            line = [sys.executable, "-m", "broker", "bridge", "zookeeper", address, "-b", bootstrap, *options]
+            line = [sys.executable, "-m", "barnabas", "bridge", "zookeeper", address, "-b", bootstrap, *options]
             self.process = subprocess.Popen(line, stdout=log, stderr=log, start_new_session=True)
 
     def said(self, what: str) -> bool:

@@ -97,7 +97,7 @@ def write_transactions(bootstrap: str) -> None:
 
 
 def ours(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
-    line = [sys.executable, "-m", "broker", "dump-log", *map(str, arguments)]
+    line = [sys.executable, "-m", "barnabas", "dump-log", *map(str, arguments)]
     return subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
 
 

@@ -52,7 +52,7 @@ class OwnCommands:
         self._background: list[subprocess.Popen[bytes]] = []
 
     def run(self, main: str, arguments: Sequence[str] = (), stdin: bytes = b"", *, mode: str = "") -> Printed:
-        words = [sys.executable, "-m", "broker", NAMES[main], *arguments]
+        words = [sys.executable, "-m", "barnabas", NAMES[main], *arguments]
         if mode == BACKGROUND:
             nothing = subprocess.DEVNULL
             self._background.append(subprocess.Popen(words, cwd=ROOT, stdin=nothing, stdout=nothing, stderr=nothing))

@@ -52,7 +52,7 @@ def test_kafka_acls_and_our_command_print_the_same(tmp_path: Path) -> None:
     ):
         for line in LINES:
             told = tools.run(COMMAND, ["--bootstrap-server", theirs.bootstrap, *line.split()])
-            words = [sys.executable, "-m", "broker", "kafka-acls", "--bootstrap-server", mine.bootstrap]
+            words = [sys.executable, "-m", "barnabas", "kafka-acls", "--bootstrap-server", mine.bootstrap]
             done = subprocess.run(
                 [*words, *line.split()], capture_output=True, cwd=ROOT, timeout=DEADLINE_S, check=False
             )

@@ -1,6 +1,6 @@
 """A Python for ARM64 that runs under QEMU, with Barnabas's libraries and its C extension.
 
-    python -m tests.packaging.arm64.environment /tmp/arm64 && /tmp/arm64/bin/emulated-python -m broker serve
+    python -m tests.packaging.arm64.environment /tmp/arm64 && /tmp/arm64/bin/emulated-python -m barnabas serve
 
 The interpreter comes from conda-forge, so the host needs neither root nor packages of another architecture. QEMU keeps
 the host's page size and its strong memory ordering, and says nothing about speed.

@@ -1,6 +1,6 @@
 """A Python environment in which every process behaves as on a Mac (see `sitecustomize.py`).
 
-python -m tests.packaging.macos.environment /tmp/mac && /tmp/mac/bin/python -m broker serve
+python -m tests.packaging.macos.environment /tmp/mac && /tmp/mac/bin/python -m barnabas serve
 """
 
 from __future__ import annotations

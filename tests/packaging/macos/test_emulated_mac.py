@@ -55,7 +55,7 @@ def _processes_on_a_mac(python: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def fsck(node: BarnabasNode) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "broker", "fsck", str(node.data)]
+    command = [sys.executable, "-m", "barnabas", "fsck", str(node.data)]
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
 

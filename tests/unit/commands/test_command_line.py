@@ -501,7 +501,7 @@ def test_dump_log_ends_quietly_when_nobody_reads_on(tmp_path: Path) -> None:
     os.close(read_end)
     with os.fdopen(write_end, "wb") as output:
         ended = subprocess.run(
-            [sys.executable, "-m", "broker", "dump-log", tmp_path], stdout=output, stderr=subprocess.PIPE, check=False
+            [sys.executable, "-m", "barnabas", "dump-log", tmp_path], stdout=output, stderr=subprocess.PIPE, check=False
         )
     assert (ended.returncode, ended.stderr) == (FAILED, b"")
 

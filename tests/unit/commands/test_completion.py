@@ -42,7 +42,7 @@ def test_a_shell_is_offered_commands_and_options(line: str, words: str, tmp_path
         "BARNABAS_BOOTSTRAP_SERVER": NOBODY,
     }
     done = subprocess.run(
-        [sys.executable, "-m", "broker"], env={**os.environ, **asked}, cwd=ROOT, capture_output=True, timeout=60
+        [sys.executable, "-m", "barnabas"], env={**os.environ, **asked}, cwd=ROOT, capture_output=True, timeout=60
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, b"", b"")
     assert answer.read_text().strip() == words

@@ -101,7 +101,7 @@ class ClusterRun:
         self._cluster = Cluster(self._directory, roles, CLUSTER_PROPERTIES | SETTINGS, network=self._network)
         self._nodes = self._cluster.nodes
         for node in self._nodes.values():
-            node.checkout, node.storage_tool, node.poll_s = checkout, (sys.executable, "-m", "broker"), 0.1
+            node.checkout, node.storage_tool, node.poll_s = checkout, (sys.executable, "-m", "barnabas"), 0.1
             stack.callback(shutil.rmtree, node.data, ignore_errors=True)
         stack.callback(self._cluster.kill)
         self._cluster.start()

@@ -100,7 +100,7 @@ def test_commands_print_the_same(main: str, secured_brokers: SecuredBrokers, tmp
     here += ["--command-config", str(properties(secured_brokers.ours, mine))]
     for line in LINES[main].strip().splitlines():
         expected = shared_tools().run(main, [*at_kafka, *line.split()])
-        command = [sys.executable, "-m", "broker", NAMES[main], *here, *line.split()]
+        command = [sys.executable, "-m", "barnabas", NAMES[main], *here, *line.split()]
         printed = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=DEADLINE_S, check=False)
         assert printed.returncode == expected.code, f"{line}\n{expected.text}\n{printed.stdout}{printed.stderr}"
         if expected.code == 0:  # our usage errors have their own wording

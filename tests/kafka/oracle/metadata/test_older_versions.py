@@ -71,7 +71,7 @@ def test_the_records_are_those_of_apache_kafka(tmp_path: Path, release: str) -> 
     text = properties_file.read_text().replace(str(kafka.data), str(ours.data))
     ours_file = tmp_path / "ours.properties"
     ours_file.write_text(text)
-    line = [sys.executable, "-m", "broker", "format", "-t", CLUSTER_ID, "-c", str(ours_file), "-r", release]
+    line = [sys.executable, "-m", "barnabas", "format", "-t", CLUSTER_ID, "-c", str(ours_file), "-r", release]
     subprocess.run(line, cwd=ours.checkout, check=True, capture_output=True)
     try:
         kafka.start().await_broker()
