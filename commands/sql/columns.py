@@ -24,7 +24,6 @@ from enum import Enum, auto
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from client.errors import ClientError
 from commands.sql import scalar_types
 from commands.sql.fields import FieldCounter, FieldPath, Loss, TextField, TextKind, is_few
 from commands.sql.shapes import BIGINT, DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
@@ -124,11 +123,6 @@ class ColumnPlanner:
             lacking = self._counter.count_rows(f"not json_exists({FIELDS}, {quote(path.json_path, chr(39))})")
             self._warn(lacking, f"without {path}: NULL, because the default of a JSON Schema is not applied")
         kinds = _kinds_of(shape)
-        if shape.has_refused_subscript:
-            raise ClientError(
-                f"{path} is in a union or a recursive record, where a subscript could count from 0 or from 1. "
-                "Replace all its subscripts: list_extract(LIST, 1) is the first element"
-            )
         if shape.is_opaque:
             return self._plan_json(path)
         if len(kinds) < 2:

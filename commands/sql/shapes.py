@@ -12,13 +12,11 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from functools import reduce
 from typing import Annotated, Any, Final
 
 import msgspec
 
-from commands.sql.lineage import SUBSCRIPT
 from commands.sql.resolution import Resolution
 from commands.sql.unions import has_containers
 from commands.sql.usage import Usage
@@ -57,21 +55,6 @@ _TEXT_TYPES: Final = {
 }
 
 
-class _Subscripts(Enum):
-    """Whether a query may use `x[n]` on the arrays inside a field.
-
-    In an SQL list, `x[1]` is the first element. But up to release 0.9.0, it was the second element of an array inside a
-    nested union or a recursive record. So a subscript is refused there, or a saved query would silently change.
-    """
-
-    UNDECIDED = auto()
-    REFUSED = auto()
-    ALLOWED = auto()
-
-    def otherwise(self, choice: _Subscripts) -> _Subscripts:
-        return choice if self is _Subscripts.UNDECIDED else self
-
-
 @dataclass(slots=True)
 class Shape:
     has_booleans: bool = False
@@ -97,8 +80,6 @@ class Shape:
     """Whether the object has more than FIELDS_MAX fields, so that some were not kept."""
     is_opaque: bool = False
     """Whether the field stays JSON, without its content being inspected."""
-    has_refused_subscript: bool = False
-    """Whether the field is an array on which the query uses `x[n]`, although `_Subscripts` forbids that."""
     has_unused_default: bool = False
     """Whether a JSON Schema declares a default value for the field.
 
@@ -150,9 +131,7 @@ def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None
                     add_value(inner, each, usage, depth + 1)
 
 
-def add_schema(
-    shape: Shape, field_: Resolution, usage: Usage, depth: int = 0, subscripts: _Subscripts = _Subscripts.UNDECIDED
-) -> bool:
+def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -> bool:
     """Adds the types that a schema declares for a field to the field's `shape`.
 
     Returns True if the schema leaves some types open, for example for an untyped map. The caller must then also inspect
@@ -164,7 +143,7 @@ def add_schema(
     if shape.is_opaque:
         return False
     if (field_.layout or kind is Kind.UNION) and depth < DEPTH_MAX:
-        return _add_union(shape, field_, usage, depth, subscripts)
+        return _add_union(shape, field_, usage, depth)
     if kind is Kind.ANY or (not depth and kind is not Kind.RECORD) or _is_untyped_map(type_):
         shape.is_open = True
         return True
@@ -172,50 +151,40 @@ def add_schema(
     if depth >= DEPTH_MAX or (is_recursive and (field_.usage.is_json or not field_.usage.next_steps)):
         shape.is_opaque = True
     elif kind is Kind.RECORD:
-        inner = subscripts.otherwise(_Subscripts.REFUSED) if is_recursive else subscripts
-        return _add_fields(shape, field_.members, usage, depth, inner)
-    elif kind is Kind.ARRAY and subscripts is _Subscripts.REFUSED and SUBSCRIPT in field_.usage.next_steps:
-        shape.is_opaque = shape.has_refused_subscript = True
+        return _add_fields(shape, field_.members, usage, depth)
     elif kind is Kind.ARRAY:
         shape.element = shape.element or Shape()
-        return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1, subscripts)
+        return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1)
     elif kind is Kind.MAP:
         shape.entry = shape.entry or Shape()
-        return add_schema(shape.entry, field_.members[ELEMENT], usage, depth + 1, subscripts)
+        return add_schema(shape.entry, field_.members[ELEMENT], usage, depth + 1)
     else:
         _add_scalar(shape, type_)
     return False
 
 
-def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth: int, subscripts: _Subscripts) -> bool:
+def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth: int) -> bool:
     shape.fields = shape.fields or {}
     members = [(shape.get_field(name, usage, depth), each) for name, each in fields.items()]
-    is_open = [add_schema(inner, each, usage, depth + 1, subscripts) for inner, each in members if inner]
+    is_open = [add_schema(inner, each, usage, depth + 1) for inner, each in members if inner]
     return any(is_open)
 
 
-def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int, subscripts: _Subscripts) -> bool:
+def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int) -> bool:
     layout, is_open = union.layout, False
     shape.is_union = True
-    in_records = subscripts
-    if union.type.kind is Kind.UNION and not depth:
-        in_records = _Subscripts.ALLOWED
-    elif union.type.kind is Kind.UNION and not (union.is_json and usage.steps_into(union.path[-1])):
-        in_records = subscripts.otherwise(_Subscripts.REFUSED)
     if layout and layout.is_struct:
         for branch, named in union.branches.values():
             fields = branch.members if branch.type.kind is Kind.RECORD else {}
             fields = {name: each for name, each in fields.items() if name not in layout.hidden_fields}
-            is_open |= _add_fields(shape, fields, usage, depth, in_records)
-            is_open |= _add_fields(shape, named, usage, depth, _Subscripts.ALLOWED)
+            is_open |= _add_fields(shape, fields, usage, depth)
+            is_open |= _add_fields(shape, named, usage, depth)
     elif layout and depth and (has_containers(union.type) or layout.branch_names):
         shape.is_opaque = True
     else:
         shape.is_open |= union.is_json and (union.usage.is_json or not union.usage.next_steps)
         for branch, _ in union.branches.values():
-            is_open |= add_schema(
-                shape, branch, usage, depth, in_records if branch.type.kind is Kind.RECORD else subscripts
-            )
+            is_open |= add_schema(shape, branch, usage, depth)
     return is_open
 
 

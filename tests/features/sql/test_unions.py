@@ -93,31 +93,27 @@ def test_queries_that_treat_a_union_as_json_keep_their_answers(events, query, ex
 
 
 def read_first(sql, query):
-    """Returns the first value, or None if the query's subscript is refused."""
-    if sql.run(query)[0] == 0:
-        return sql.rows(query)[0][0]
-    assert "list_extract(LIST, 1) is the first element" in sql.errors
-    return None
+    return sql.rows(query)[0][0]
 
 
 @pytest.mark.parametrize(
-    ("query", "expected"),
+    "query",
     [
-        ("select e.tags[1] from in_field", None),
-        ("select e.tags[_offset + 1] from in_field", None),
-        ("select x[1] from (select _offset, e.tags x from in_field)", None),
-        ("select l[1].tags[1] from in_list", None),
-        ("select m['k'].tags[1] from in_map", None),
-        ("select u.e.tags[1] from in_union", None),
-        ("select tags[1] from in_root", "a"),
-        ("select e.Sold.tags[1] from in_field", "a"),
+        "select e.tags[1] from in_field",
+        "select e.tags[_offset + 1] from in_field",
+        "select x[1] from (select _offset, e.tags x from in_field)",
+        "select l[1].tags[1] from in_list",
+        "select m['k'].tags[1] from in_map",
+        "select u.e.tags[1] from in_union",
+        "select tags[1] from in_root",
+        "select e.Sold.tags[1] from in_field",
     ],
 )
-def test_a_subscript_that_has_counted_from_0_is_refused(events, query, expected):
-    assert read_first(events, f"{query} order by _offset") == expected
+def test_a_subscript_in_a_union_counts_from_1(events, query):
+    assert read_first(events, f"{query} order by _offset") == "a"
 
 
-def test_a_subscript_that_has_counted_from_0_is_refused_in_other_nested_values(sql):
+def test_a_subscript_counts_from_1_in_other_nested_values(sql):
     tagged = {"tags": ["a", "b"]}
     tree = record("Tree", tags=TAGS, kids={"type": "array", "items": "Tree"})
     either = {
@@ -133,9 +129,9 @@ def test_a_subscript_that_has_counted_from_0_is_refused_in_other_nested_values(s
             "AVRO",
             tree,
             {**tagged, "kids": [{**tagged, "kids": []}]},
-            {"kids[1].tags[1]": None, "tags[1]": "a"},
+            {"kids[1].tags[1]": "a", "tags[1]": "a"},
         ),
-        ("json", "JSON", {"properties": {"e": either}}, {"e": tagged}, {"e['tags'][1]": None, "e.tags[1]": "a"}),
+        ("json", "JSON", {"properties": {"e": either}}, {"e": tagged}, {"e['tags'][1]": "a", "e.tags[1]": "a"}),
         ("root", "AVRO", events, {"e": tagged}, {"e.tags[1]": "a"}),
     ):
         sql.fill_with_schemas(f"subscript_{topic}", language, [(json.dumps(schema), [value])])
