@@ -18,19 +18,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from common.quantities import LONG_MAX
 from config.broker_changes import merge_layers, stored_key_problem, within_bounds
 from config.checks import relation_problems
 from config.definition import ConfigError, ConfigValue
 from config.keys import TOPIC_KEYS
 from config.node_config import NodeConfig
 
-_FOREVER: Final = (1 << 63) - 1
 KEEPING_VALUES: Final[Mapping[str, ConfigValue]] = {
     "cleanup.policy": [],
-    "delete.retention.ms": _FOREVER,
+    "delete.retention.ms": LONG_MAX,
     "local.retention.bytes": -1,
     "local.retention.ms": -1,
-    "min.compaction.lag.ms": _FOREVER,
+    "min.compaction.lag.ms": LONG_MAX,
     "remote.storage.enable": True,
     "retention.bytes": -1,
     "retention.ms": -1,

@@ -15,12 +15,10 @@ from broker.controller.view import NO_ERROR, ControllerResult, ControllerView, R
 from broker.metadata.image import CLIENT_ID, IP, USER, QuotaEntity
 from broker.metadata.image_records import VersionedRecord
 from broker.network.sockets import may_be_host
+from common.quantities import INT_MAX, LONG_MAX
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse
 from protocol.metadata.configs import ClientQuotaRecord
-
-INT_MAX: Final = 2**31 - 1
-LONG_MAX: Final = 2**63 - 1
 
 _INTEGERS: Final = {
     "producer_byte_rate": LONG_MAX,

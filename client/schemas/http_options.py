@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from common.backoff import exponential_delay
+from common.quantities import INT_MAX
 
 _TIMES: Final = {
     "retries.wait.ms": "backoff_s",
@@ -19,7 +20,6 @@ _TIMES: Final = {
     "http.read.timeout.ms": "read_timeout_s",
 }
 KEYS: Final = ("max.retries", *_TIMES, "proxy.host", "proxy.port")
-_NUMBER_MAX: Final = 2**31 - 1
 _PORT_MAX: Final = 65535
 
 
@@ -58,7 +58,7 @@ def http_options(properties: Mapping[str, str]) -> HttpOptions:
     return HttpOptions(**fields)  # type: ignore[arg-type]
 
 
-def _number(properties: Mapping[str, str], key: str, most: int = _NUMBER_MAX) -> int:
+def _number(properties: Mapping[str, str], key: str, most: int = INT_MAX) -> int:
     text = properties.get(key, "")
     if not (text.isascii() and text.isdigit() and len(text) <= 10 and int(text) <= most):
         raise ClientError(f"{key} = {text}: must be a whole number from 0 to {most}, for the Schema Registry")

@@ -13,9 +13,8 @@ from typing import Final, NamedTuple
 
 from client.errors import ClientError
 from common.escaping import escape
+from common.quantities import INT_MAX, LONG_MAX
 
-INT_MAX: Final = 2**31 - 1
-LONG_MAX: Final = 2**63 - 1
 ANY: Final = -(2**63)
 
 

@@ -9,10 +9,10 @@ from client.errors import ClientError
 from client.schemas import access
 from client.schemas.transport import endpoints_of
 from client.settings import REGISTRY_URL
+from common.quantities import INT_MAX
 from config.services import NORMALIZE_KEYS
 from protocol.records.compression import CompressionType
 
-INT_MAX: Final = 2**31 - 1
 TRUTHS: Final = {"true": True, "false": False}
 RESETS: Final = {
     "earliest": "earliest",

@@ -13,13 +13,13 @@ from array import array
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from common.quantities import INT_MAX
 from storage.remote.errors import CorruptObjectError
 
 INDEX_NAMES: Final = ("offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction")
 """The names of a segment's indexes, in their order in the `.indexes` object. Only the transaction index may be
 missing.
 """
-_INT32_MAX: Final = 2**31 - 1
 
 
 class ByteRange(NamedTuple):
@@ -196,7 +196,7 @@ def decode_chunk_sizes(data: bytes) -> list[int]:
 
 def _integer(fields: Any, name: str, least: int = 0) -> int:
     value = fields[name]
-    if type(value) is not int or not least <= value <= _INT32_MAX:
+    if type(value) is not int or not least <= value <= INT_MAX:
         raise ValueError(f"{name} is {value!r}")
     return value
 
