@@ -162,8 +162,12 @@ def _configs(action: str, request: Any, response: Any, images: Images) -> Iterat
         old, new = (each.configs.of(resource) for each in images)
         # AlterConfigs also removes the settings that it does not name.
         candidates = [*edits, *sorted(old.keys() - edits.keys())]
-        # Setting a key store again makes the broker load the file again.
-        keys = [key for key in candidates if old.get(key) != new.get(key) or (key in edits and _is_reloaded(key, new))]
+        keys = []
+        for key in candidates:
+            is_changed = old.get(key) != new.get(key)
+            # Setting a key store again makes the broker load the file again.
+            if is_changed or (key in edits and _is_reloaded(key, new)):
+                keys.append(key)
         if keys:
             yield change(
                 action,

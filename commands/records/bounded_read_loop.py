@@ -211,7 +211,9 @@ class BoundedReadLoop(ReadLoop[PartitionSource]):
         self._held = {
             (end.partition, end.offset) for end in self._source.ends().values() if end.offset < end.high_watermark
         }
-        if held := {each for each, _ in self._held & before} - self._done - self._reported:
+        still_held = {partition for partition, _ in self._held & before}
+        held = still_held - self._done - self._reported
+        if held:
             self._reported.update(held)
             warn(
                 f"An open transaction holds back records of {describe_partitions(held)}. `{explain_command(held)}` "

@@ -212,8 +212,11 @@ def _find_delimiter(texts: Iterator[str], line: int) -> str:
     found = [each for each in DELIMITERS if header[each] > 1]
     if len(found) > 1:
         found = [each for each in found if next(widths[each], header[each]) == header[each]] or found
-    elif not found and (other := next((each for each in DELIMITERS[1:] if _is_table(widths[each])), None)):
-        raise ClientError(f"Line {line} has one column, but later ones have {other!r}: give --delimiter; {_ABOVE}")
+    elif not found:
+        for other in DELIMITERS[1:]:
+            if _is_table(widths[other]):
+                problem = f"Line {line} has one column, but later ones have {other!r}"
+                raise ClientError(f"{problem}: give --delimiter; {_ABOVE}")
     if len(found) > 1:
         raise ClientError(f"Line {line}: the delimiter may be {' or '.join(map(repr, found))}: give --delimiter")
     return found[0] if found else ","

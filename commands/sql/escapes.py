@@ -47,7 +47,10 @@ def describe_hidden_matches(db: duckdb.DuckDBPyConnection, query: Query, tables:
     finder, replacements = _HiddenTextFinder(db, query, tables), {}
     is_search = False
     for node in query.nodes:
-        if (template := _find_template(node)) and (unescaped := finder.unescape_operands(node)):
+        template = _find_template(node)
+        if not template:
+            continue
+        if unescaped := finder.unescape_operands(node):
             both = template.format(query.format(node), query.format(substitute(node, unescaped)))
             replacements[id(node)] = query.parse_expression(both)
             is_search |= not calls(node, _REPLACING)  # A replacement may be meant for the escapes themselves.

@@ -151,8 +151,11 @@ class _OrderCheck:
 
     def _may_order_text(self, sorting: Sorting) -> bool:
         """Whether a sorting without known text columns may have text, whose order the user has not chosen."""
-        if not sorting.is_named or any(each and all(map(self._has_known_type, each)) for each in sorting.operands):
+        if not sorting.is_named:
             return False
+        for operands in sorting.operands:
+            if operands and all(map(self._has_known_type, operands)):
+                return False
         if sorting.form is Form.SUMMARY or any(each.get("class") == "STAR" for each in walk(sorting.expressions)):
             return True
         try:

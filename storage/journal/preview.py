@@ -26,7 +26,8 @@ class JournalPreview:
             runs, problem = select_fitting(file, path, entries)
             if problem is not None:
                 self.problems.append(problem)
-            if missing := [run for run in runs if file.pread(len(run.data), run.position) != run.data]:
+            missing = [run for run in runs if file.pread(len(run.data), run.position) != run.data]
+            if missing:
                 self.missing_runs[path] = missing
 
 
