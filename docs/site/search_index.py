@@ -25,6 +25,7 @@ WEIGHTS: Final = {
     "reference": 0.6,
     "internals": 0.5,
     "security-policy.html": 0.5,
+    "rules": 0.25,
     "architecture.html": 0.25,
     "changelog.html": 0.25,
     "index.html": 0.25,

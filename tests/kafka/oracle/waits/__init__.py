@@ -6,5 +6,5 @@ only when its timeout ends. Here every timeout is `NEVER_MS`, so a request is ei
     scenario.py     a cluster of either program, with its topics, groups and transactions, in three states
     requests.py     the random requests
     comparison.py   sends them to both, and finds the differences
-    intended.py     the intended differences, which `tests/kafka/oracle/README.md` describes
+    intended.py     the intended differences, which `docs/rules/differences.md` describes
 """

@@ -1,4 +1,4 @@
-"""The intended differences in waiting. `tests/kafka/oracle/README.md` gives the reasons."""
+"""The intended differences in waiting. `docs/rules/differences.md` gives the reasons."""
 
 from operator import itemgetter
 
