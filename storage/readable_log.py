@@ -457,9 +457,6 @@ class ReadableLog:
         offset = self.local_start_offset if is_local else self.log_start_offset
         return TimestampAndOffset(NO_TIMESTAMP, offset, self.leader_epochs.epoch_for_offset(offset))
 
-    def latest_offset(self) -> TimestampAndOffset:
-        return TimestampAndOffset(NO_TIMESTAMP, self.log_end_offset, _epoch(self.leader_epochs.latest))
-
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
         """Returns the largest leader epoch not above `epoch`, with its end offset; (-1, -1) if unknown."""
         return self.leader_epochs.end_offset_for(epoch, self.log_end_offset)
@@ -482,7 +479,3 @@ def _collect_aborted(
         if complete:
             break
     return found
-
-
-def _epoch(epoch: int) -> int | None:
-    return epoch if epoch >= 0 else None

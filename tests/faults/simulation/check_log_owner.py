@@ -17,7 +17,7 @@ from tests.faults.simulation.check import Check
 READERS = (
     "aborted_in", "aborted_transactions", "check_batches", "check_invariants", "check_last_read", "earliest_offset",
     "end_offset_for_epoch", "flush_due", "has_old_segments", "is_in_older_segment", "is_remote", "largest_timestamp",
-    "latest_offset", "list_closed_on_disk", "local_retention_end", "locate_recent", "offset_for_timestamp",
+    "list_closed_on_disk", "local_retention_end", "locate_recent", "offset_for_timestamp",
     "offset_of_max_timestamp", "read", "read_recent", "remote_prefix", "segment_at", "start_of_gap", "suspect",
     "truncation_point",
 )  # fmt: skip

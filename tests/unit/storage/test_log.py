@@ -452,14 +452,14 @@ class TestTimestamps:
         assert log.offset_of_max_timestamp() is None
         assert log.offset_for_timestamp(0) is None
         assert log.earliest_offset() == (-1, 0, None)
-        assert log.latest_offset() == (-1, 0, None)
+        assert (log.log_end_offset, log.leader_epochs.latest) == (0, -1)
 
     def test_earliest_and_latest_with_epochs(self) -> None:
         log = new_log()
         append(log, leader_epoch=2)
         append(log, leader_epoch=3)
         assert log.earliest_offset() == (-1, 0, 2)
-        assert log.latest_offset() == (-1, 2, 3)
+        assert (log.log_end_offset, log.leader_epochs.latest) == (2, 3)
 
 
 class TestTruncate:

@@ -243,7 +243,7 @@ class Pair:
         else:
             assert _numbers(newest) == expected
         assert _numbers(ours.earliest_offset()) == kafka.numbers("time", -2)
-        assert _numbers(ours.latest_offset()) == kafka.numbers("time", -1)
+        assert (-1, ours.log_end_offset, ours.leader_epochs.latest) == kafka.numbers("time", -1)
         for epoch in range(-1, self.epoch + 2):
             assert tuple(ours.end_offset_for_epoch(epoch)) == kafka.numbers("epoch", epoch)
 
