@@ -79,15 +79,15 @@ def predict_settings(client: Client, changes: Changes) -> Deletions:
     if not changes:
         return Deletions()
     view, topics = everything(client)
-    changes_defaults = any(each.type == BROKER for each in changes)
-    if not changes_defaults:
+    has_broker_changes = any(each.type == BROKER for each in changes)
+    if not has_broker_changes:
         topics = [each for each in topics if Resource(TOPIC, each.name) in changes]
     brokers = {each: _Broker(client, each, changes) for each in view.nodes}
     answers = _ask_brokers(client, brokers, topics)
-    may_lower_defaults = changes_defaults and _may_lower_defaults(brokers, answers)
+    may_lower_defaults = has_broker_changes and _may_lower_defaults(brokers, answers)
     reduced, unknown = _classify_partitions(topics, changes, answers, may_lower_defaults=may_lower_defaults)
     deletions = _predict_reductions(client, reduced, unknown)
-    # A login that may describe this topic has that right for all topics, as a rule.
+    # Hidden topics cannot be listed. A login that may describe the offsets topic may describe all topics, as a rule.
     may_hide_topics = may_lower_defaults and bool(find_hidden_topics(client, [GROUP_METADATA_TOPIC]))
     return deletions._replace(may_hide_topics=may_hide_topics)
 
@@ -137,7 +137,7 @@ def _classify_partitions(
 
     A partition keeps less if it does on any of its replicas.
     """
-    # The other brokers cannot show the effect of a broker's own settings.
+    # Only a broker knows its own values. If it does not answer, a higher limit cannot be told from a lower one.
     unchecked_brokers = {each for each in answers.failures if Resource(BROKER, str(each)) in changes}
     why_unknown = next(iter(answers.failures.values()), "this login has no right to read the settings")
     reduced: dict[TopicPartition, list[_Transition]] = {}
@@ -230,15 +230,15 @@ class _Broker:
     def _apply(self, topic: Resource, entries: Collection[Entry]) -> _Transition:
         before = {POLICY: None} | {each.name: each.value for each in entries}
         if before.pop(SOURCE_KEY, None):
-            return _Transition(before, before)  # An unfinished copy loses nothing, and its finish asks.
+            return _Transition(before, before)  # A migration's copy deletes nothing until `--finish`, which asks.
         edits = self._edits | self._list_edits(topic, ConfigSource.DYNAMIC_TOPIC)
         layers = _list_layers(entries) | edits
         edited = {key for key, _ in edits}
         after = dict(before)
         for key in DELETING_KEYS:
             if key in edited or any(each.name in edited for each in TOPIC_SYNONYMS.get(key, ())):
-                # Apache Kafka leaves log.retention.hours and log.retention.minutes out of a topic's layers.
                 value = _resolve(key, layers)
+                # Apache Kafka leaves log.retention.hours and log.retention.minutes out of a topic's layers.
                 after[key] = _resolve(key, self._own_layers | layers) if value is None else value
         if self._resumes:
             # Retention has deleted nothing during the pause, as if the policy had lacked `delete`.
