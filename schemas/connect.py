@@ -39,7 +39,7 @@ _TIMES: Final = {
     "io.debezium.time.NanoTimestamp": ("long", "local-timestamp-nanos"),
 }
 """The Avro type and logical type that have the same meaning, by the name of a Connect schema."""
-_KINDS: Final = {
+_KINDS: Final[dict[str, tuple[Kind, tuple[type, ...]]]] = {
     **dict.fromkeys(("int8", "int16", "int32"), (Kind.INT32, (int,))),
     **dict.fromkeys(("float", "double"), (Kind.DOUBLE, (int, Decimal))),
     "int64": (Kind.INT64, (int,)),

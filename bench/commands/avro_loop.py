@@ -20,7 +20,8 @@ def main(topic: str, schema_file: str) -> None:
     partition = confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)
     _, end = consumer.get_watermark_offsets(partition)
     consumer.assign([partition])
-    count, record = 0, None
+    count = 0
+    record: object = None
     while count < end:
         for message in consumer.consume(min(1000, end - count), 1):
             record = schemaless_reader(io.BytesIO((message.value() or b"")[HEAD_BYTES:]), schema)
