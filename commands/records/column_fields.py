@@ -41,17 +41,21 @@ def match_columns(
     `key` and `value` are the types of the key schema and the value schema. Each is None if there is no such schema.
     """
     key_name = options.key_column or (KEY if KEY in names else None)
-    time_name, ignored = options.time_column, options.ignore_column or ()
+    time_name = options.time_column
+    ignored = options.ignore_column or ()
     is_csv = options.format == CSV
     for name in (key_name, time_name, *ignored) if names else ():
         if name is not None and name not in names:
             raise ClientError(f"The {'header' if is_csv else 'file'} has no column {name!r}{did_you_mean(name, names)}")
     kept = ["" if name in ignored else name for name in names]
-    return Layout(
-        Column(names.index(key_name), key_name, (), key or TEXT) if key_name in names else None,
-        Column(names.index(time_name), time_name, (), TEXT) if time_name in names else None,
-        list(_value_columns(kept, (key_name, time_name), value, is_csv=is_csv)),
-    )
+    values = list(_value_columns(kept, (key_name, time_name), value, is_csv=is_csv))
+    return Layout(_find_column(names, key_name, key or TEXT), _find_column(names, time_name, TEXT), values)
+
+
+def _find_column(names: Sequence[str], name: str | None, field_type: FieldType) -> Column | None:
+    if name is None or name not in names:
+        return None
+    return Column(names.index(name), name, (), field_type)
 
 
 def _value_columns(
