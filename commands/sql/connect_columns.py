@@ -18,7 +18,6 @@ from schemas.connect import SCHEMAS_MAX, Envelope, read_envelope
 from schemas.field_types import FieldType, Kind
 
 ENVELOPE_FIELDS: Final = frozenset({"schema", "payload"})
-_TAKEN: Final = ENVELOPE_FIELDS.union(META)
 
 
 class ConnectColumns:
@@ -27,6 +26,7 @@ class ConnectColumns:
         self._shape, self._usage = shape, usage
         self._used_fields: dict[bytes, list[str]] = {}
         """The payload's fields that the query uses, by the text of the schema."""
+        self._taken = {*ENVELOPE_FIELDS, *META, *_find_own_names(usage)}
         self._used_parts = {name for name in ENVELOPE_FIELDS if usage.uses([name])}
 
     def resolve(self, value: bytes) -> bytes | None:
@@ -52,9 +52,24 @@ class ConnectColumns:
         if envelope.schema_json not in self._used_fields:
             if len(self._used_fields) >= SCHEMAS_MAX:
                 self._used_fields.clear()
-            members = {name: each for name, each in envelope.schema.type.members.items() if name.lower() not in _TAKEN}
+            declared = envelope.schema.type.members
+            members = {name: each for name, each in declared.items() if name.lower() not in self._taken}
             history = History(FieldType(Kind.RECORD, load_members=lambda: members))
             resolution = Resolution(history, "CONNECT", FieldUsage(self._usage, self._usage.accesses), set())
             shapes.add_schema(self._shape, resolution, self._usage)
             self._used_fields[envelope.schema_json] = [name for name in members if self._usage.uses([name])]
         return self._used_fields[envelope.schema_json]
+
+
+def _find_own_names(usage: Usage) -> set[str]:
+    """Returns the aliases that the query computes without a column of the same name.
+
+    DuckDB prefers a column to an alias. With a column `status`, the condition in
+    `select lower(payload.status) as status ... where status = 'paid'` would no longer mean the alias.
+    """
+    names = set()
+    for alias, references in usage.aliases:
+        outside_envelope = [path for path in references if ENVELOPE_FIELDS.isdisjoint(path)]
+        if not any(alias in path for path in outside_envelope):
+            names.add(alias)
+    return names

@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from commands.sql.lineage import Access, Lineage
-from commands.sql.syntax import Node
+from commands.sql.syntax import Node, walk
 
 
 @dataclass
@@ -32,6 +32,8 @@ class Usage:
     """The column and field names in the letter case in which the query writes them."""
     accesses: set[Access] = field(default_factory=set)
     """The columns and nested fields that the query uses, each as a path such as `customer.city`."""
+    aliases: list[tuple[str, list[list[str]]]] = field(default_factory=list)
+    """Each name that the query gives to an expression, with the column references in that expression."""
 
     def uses(self, path: Sequence[str]) -> bool:
         """Whether the query's result may depend on the field at `path`, such as `("customer", "city")`."""
@@ -94,6 +96,8 @@ def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
             usage.prefixes.update(map(str.lower, prefixes))
             usage.steps.update(pairwise(map(str.lower, (*prefixes, last))))
             usage.whole.add(last.lower())
+        if "class" in each and each.get("alias"):
+            usage.aliases.append((each["alias"].lower(), _list_references(each)))
         usage.has_all |= bool(
             each.get("class") in ("STAR", "POSITIONAL_REFERENCE")
             or each.get("type") in ("PIVOT", "SHOW_REF")
@@ -103,6 +107,13 @@ def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
         )
     usage.names = usage.whole | usage.prefixes
     return usage
+
+
+def _list_references(expression: Node) -> list[list[str]]:
+    references = []
+    for node in walk(expression):
+        references += [[name.lower() for name in path] for path in find_references(node)]
+    return references
 
 
 def find_references(node: Node) -> Iterator[list[str]]:

@@ -19,6 +19,16 @@ def test_fields_are_further_columns_and_the_envelope_stays(sql):
     assert (payload["price"], schema["type"], len(fields)) == ("B88=", "struct", len(CONVERTED))
 
 
+def test_a_converted_column_does_not_take_the_place_of_an_alias(sql):
+    sql.fill("connect_aliases", [envelope(ROW, PAYLOAD | {"id": number}) for number in (100, 200, 300)])
+    assert sql.rows("select payload.id // 100 as id from connect_aliases where id > 2") == [[3]]
+    assert sql.rows("select payload.id > 100 as id, count(*) from connect_aliases group by id order by 1") == [
+        [False, 1],
+        [True, 2],
+    ]
+    assert sql.rows("select sum(price)::text as price from connect_aliases") == [["59.97"]]
+
+
 def test_a_debezium_change_has_typed_rows(sql):
     change = {"type": "struct", "fields": [ROW | {"field": "before"}, ROW | {"field": "after"}]}
     sql.fill("connect_changes", [envelope(change, {"before": None, "after": PAYLOAD})] * 2)
