@@ -79,6 +79,8 @@ class Draft:
         )
         self.schema = state.parser.schema(raw, is_new)
         self.version = replace(raw, schema=self.schema.text)
+        self.may_be_stored_normalized = raw.language == "PROTOBUF" and not normalizes
+        """`barnabas apply` stores the normalized form, and a client that sends the file's text must still find it."""
         if normalizes or self.config.normalize:
             references = sorted(set(raw.references or ()), key=lambda each: (each.subject, each.version, each.name))
             self.version = replace(raw, schema=self._normalized, references=tuple(references) or None)
@@ -189,8 +191,7 @@ def look_up(
         draft = lenient_draft(state, each, request, normalizes)
         if found := draft.find(with_deleted):
             return found
-        if draft.version.language == "PROTOBUF" and not normalizes:
-            # `barnabas apply` stores the normalized form, and a client that sends the file's text must still find it.
+        if draft.may_be_stored_normalized:
             with suppress(ApiError):
                 if found := lenient_draft(state, each, request, normalizes=True).find(with_deleted):
                     return found

@@ -7,6 +7,7 @@ highest id ever assigned.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
@@ -74,6 +75,9 @@ def registered(state: State, subject: str, request: RegisterSchemaRequest, norma
         for found in draft.same(version):
             if number in (None, 0, found.version) and _id_of(request) in (None, found.id):
                 return found
+    if draft.may_be_stored_normalized:
+        with suppress(ApiError):
+            return registered(state, subject, request, normalizes=True)
     return None
 
 

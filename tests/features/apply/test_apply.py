@@ -225,6 +225,7 @@ def test_a_protobuf_schema_is_found_by_its_descriptor_and_by_its_text(target, br
             assert registry.look_up(subject, written).version == 1
             again = f"schema register {subject} {target.folder}/payment.proto"
             assert "unchanged" in target.commands.run(f"{again} --schema-registry {broker.schema_registry_url}").out
+            registry.register(subject, written)
             assert registry.versions(subject) == [1]
 
 
