@@ -56,11 +56,14 @@ class AsOf:
         elif self._time_ms < time.time() * 1000 - int(settings.get(_LAG, 0)):
             text = (
                 f"compaction has removed records of {where}, so --as-of may lack keys or have outdated values. "
-                f"It is exact only for times within the topic's {_LAG}"
+                f"It is exact only for times within the topic's {_LAG}, and raising that brings no records back"
             )
             if _LAG not in settings:
-                text += ", which this login may not read"
+                text += ". This login may not read that setting"
             yield Problem(text, is_certain=True)
+        else:
+            text = f"compaction has removed records of {where}, so --as-of is wrong if {_LAG} was shorter then"
+            yield Problem(text, is_certain=False)
 
 
 def has_gap(part: RangePart) -> bool:

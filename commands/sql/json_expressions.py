@@ -20,7 +20,7 @@ ANY: Final = FieldType(Kind.ANY, is_nullable=True)
 
 INSTANTS: Final = ("TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS")
 LOCAL_TIMES: Final = ("TIMESTAMP", "TIMESTAMP_S", "TIMESTAMP_MS", "TIMESTAMP_NS")
-_FLOATS: Final = ("FLOAT", "DOUBLE")
+FLOATS: Final = ("FLOAT", "DOUBLE")
 _PLAIN_TEXTS: Final = ("DATE", "TIME", "TIME_NS", "TIME WITH TIME ZONE", "UUID", "INTERVAL")
 _NESTED: Final = ("struct", "list", "array", "map")
 
@@ -47,7 +47,7 @@ class JsonExpressions:
             return f"if({value} is null, null, {self._of_nested(value, type_, target)})"
         name, text = str(type_), self._text(value, type_, target)
         if target.kind is not Kind.STRING:
-            if name in _FLOATS:
+            if name in FLOATS:
                 return f"if(isfinite({value}), {text}, {_quoted(_non_finite_name(value))})"
             if name in ("BOOLEAN", "JSON") or _is_exact_number(type_):
                 return text
@@ -96,7 +96,7 @@ class JsonExpressions:
             return f"decode({value})" if target.kind is Kind.STRING else f"base64({value})"
         if type_.id == "decimal":  # DuckDB writes .5 if the type has no digit before the point.
             return rf"regexp_replace({value}::text, '^(-?)\.', '\10.')"
-        if name in ("VARCHAR", "JSON", "BOOLEAN", '"NULL"', *_FLOATS, *_PLAIN_TEXTS) or _is_exact_number(type_):
+        if name in ("VARCHAR", "JSON", "BOOLEAN", '"NULL"', *FLOATS, *_PLAIN_TEXTS) or _is_exact_number(type_):
             return f"{value}::text"
         raise UnsupportedTypeError(name)
 

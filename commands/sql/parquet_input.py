@@ -23,6 +23,7 @@ from commands.records.record_times import parse_record_time
 from commands.records.stoppable_input import StoppableInput
 from commands.sql.json_expressions import (
     ANY,
+    FLOATS,
     INSTANTS,
     LOCAL_TIME_MARK,
     LOCAL_TIMES,
@@ -105,7 +106,15 @@ class _ParquetReader:
 
     def _select_key(self) -> str:
         key = self._layout.key
-        return "null" if key is None else self._select_whole(key, self._keys, has_schema=self._key_type is not None)
+        if key is None:
+            return "null"
+        is_text = self._key_type is None or self._key_type.kind is Kind.STRING
+        if is_text and str(self._types[key.place]) in FLOATS:
+            raise ClientError(
+                f"Column {key.name!r} has floating-point numbers, so the key 7 would become 7.0, which is another key. "
+                "pandas saves an integer column so if it has a missing value. Save it as integers or as text"
+            )
+        return self._select_whole(key, self._keys, has_schema=self._key_type is not None)
 
     def _select_value(self) -> str:
         columns, key = self._layout.values, self._layout.key

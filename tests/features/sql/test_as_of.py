@@ -72,4 +72,5 @@ def test_a_compacted_topic_is_refused_unless_the_time_is_within_its_lag(sql):
     change(sql, "config", "set", "topic", "cleaned", "min.compaction.lag.ms=86400000", "-y")
     recently = f"@{round(time.time() * 1000) - 60_000}"
     assert sql.rows("select n from latest.cleaned order by 1", "--as-of", recently) == [[2], [3]]
+    assert "is wrong if min.compaction.lag.ms was shorter then" in sql.errors
     assert sql.run("from latest.cleaned", *AS_OF)[0] == 1

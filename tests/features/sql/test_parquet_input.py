@@ -196,7 +196,7 @@ def test_values_take_the_form_that_their_schema_needs(sql, tmp_path):
 
 
 def test_a_file_that_cannot_be_loaded_writes_nothing_and_names_the_cause(sql, tmp_path):
-    rows = "select if(i < 5, now(), null) as \"at\", '2026-01-31'::timestamp as wall from range(9) r(i)"
+    rows = "select if(i < 5, now(), null) as \"at\", '2026-01-31'::timestamp as wall, i / 1 as id from range(9) r(i)"
     file, cut = save(tmp_path / "gap.parquet", rows), tmp_path / "cut.parquet"
     cut.write_bytes(file.read_bytes()[:-9])
     create_topic(sql.bootstrap, "refused", 1)
@@ -204,6 +204,7 @@ def test_a_file_that_cannot_be_loaded_writes_nothing_and_names_the_cause(sql, tm
         (file, "--time-column at", "Row 6, column 'at': '' is empty"),
         (file, "--time-column wall", "has no time zone"),
         (file, "--key-column wal", "no column 'wal'; did you mean wall"),
+        (file, "--key-column id", "the key 7 would become 7.0"),
         (cut, "", "cut.parquet cannot be read as Parquet"),
     ):
         assert sql.command("produce", "refused", "--file", path, *options.split())[0] == 1
