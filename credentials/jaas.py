@@ -32,10 +32,11 @@ MODULE_OF_MECHANISM: Final[Mapping[str, str]] = {
 _KNOWN: Final = frozenset(MODULE_OF_MECHANISM.values())
 _FLAGS: Final = frozenset({"required", "requisite", "sufficient", "optional"})
 
+# A word may have any character from U+00A0 on. As a range, that would slow down each start, because `re` lists it.
 _TOKEN: Final = re.compile(
     r"""\s+ | //[^\n]* | /\*.*?\*/
     | (?P<quoted>"(?:[^"\\\n]|\\[^\n])*" | '(?:[^'\\\n]|\\[^\n])*')
-    | (?P<word>[A-Za-z_$\u00a0-\U0010ffff][\w.$\u00a0-\U0010ffff-]*)
+    | (?P<word>(?:[A-Za-z_$] | [^\x00-\x9f]) (?:[\w.$-] | [^\x00-\x9f])*+)
     | (?P<number>[0-9.-][\w.$-]*)
     | (?P<sign>[=;{}])""",
     re.VERBOSE | re.DOTALL,

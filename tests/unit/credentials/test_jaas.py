@@ -56,6 +56,13 @@ def test_properties_that_are_refused(text: str, why: str) -> None:
     assert "secret" not in str(refusal.value)
 
 
+@pytest.mark.parametrize("word", ["\u00a1a", "a\u00a0b", "\u20ac.$-1", "\U0001f600\U0010ffff"])
+def test_a_word_may_have_any_character_above_the_control_characters(word):
+    assert parse_property(f"{PLAIN} required username={word};").options == {"username": word}
+    with pytest.raises(CredentialsError):
+        parse_property(f"{PLAIN} required username={word}\x9f;")
+
+
 def test_a_jaas_file_is_parsed() -> None:
     text = f"""
     KafkaServer {{
