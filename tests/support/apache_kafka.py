@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
-from tests.support.kafka_peer import QUICK, VERSION, kafka_libs, logger_jar, programs
+from tests.support.kafka_peer import QUICK, VERSION, class_archive, kafka_libs, logger_jar, programs, use_class_archive
 from tests.support.kafka_tools import run_java
 from tests.support.launcher import CLUSTER_ID as CLUSTER_ID
 from tests.support.launcher import ServerProcess, is_listening
@@ -137,11 +137,9 @@ def _parsed_classes(version: str) -> list[str]:
     once, beside the jars. While another process makes it, and for versions that seldom run, there are none."""
     if version != VERSION:
         return []
-    archive = kafka_libs(version).parent / "classes.jsa"
-    # The JVM silently ignores an archive that another JVM made.
-    options = [f"-XX:SharedArchiveFile={archive}", "-Xlog:disable"]
-    if archive.exists():
+    if options := use_class_archive():
         return options
+    archive = class_archive()
     with archive.with_suffix(".lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -156,7 +154,7 @@ def _parsed_classes(version: str) -> list[str]:
             finally:
                 kafka.kill()
         unfinished.rename(archive)
-    return options
+    return use_class_archive()
 
 
 @contextmanager

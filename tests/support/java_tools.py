@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from tests.support.kafka_peer import QUICK, kafka_libs
+from tests.support.kafka_peer import java_command
 from tests.support.kafka_tools import ANEW, Printed, shared_tools
 
 VERSIONS = ("4.4.0", "3.6.2")
@@ -53,7 +53,7 @@ _ANEW = {"console-producer", "console-consumer"}
 
 def command(version: str, tool: str, *arguments: str) -> list[str]:
     """Returns the command line for a separate process, for tools with much input or output, or that must be stopped."""
-    return ["java", "-Xmx256m", *QUICK, "-cp", f"{kafka_libs(version)}/*", _CLASSES[version][tool], *arguments]
+    return java_command(_CLASSES[version][tool], arguments, version=version, with_programs=False)
 
 
 def run(version: str, tool: str, *arguments: str, stdin: bytes = b"") -> str:

@@ -56,6 +56,8 @@ PROGRAMS = {
 
 QUICK = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
 """For a JVM that lives for seconds: it starts in half the time, and is slower once it is warm."""
+UNVERIFIED = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
+"""Skips the verification of bytecode, which takes a fifth of the start of a JVM without `class_archive`."""
 
 
 def java_available() -> bool:
@@ -99,6 +101,18 @@ def programs(version: str = VERSION) -> Path:
     return classes
 
 
+def class_archive() -> Path:
+    """Returns the file with the classes of a broker, parsed and verified. `apache_kafka.py` creates it."""
+    return kafka_libs().parent / "classes.jsa"
+
+
+def use_class_archive() -> list[str]:
+    """Returns the options for that archive, if it exists. A JVM silently ignores it if another version of Java made it,
+    or unless the class path begins with `logger_jar` and `kafka_libs`."""
+    archive = class_archive()
+    return [f"-XX:SharedArchiveFile={archive}", "-Xlog:disable"] if archive.exists() else []
+
+
 def java_command(
     main_class: str,
     arguments: Sequence[str] = (),
@@ -112,4 +126,5 @@ def java_command(
     """The command line of a program in Kafka's jars, or of one of ours, which are there `with_programs`.
     `options` are the JVM's; `first` comes before all else on the class path."""
     path = ":".join(map(str, [*first, kafka_libs(version) / "*", *([programs(version)] if with_programs else [])]))
-    return ["java", f"-Xmx{heap}", *QUICK, *options, "-cp", path, main_class, *arguments]
+    archive = use_class_archive() if version == VERSION and first else []
+    return ["java", f"-Xmx{heap}", *QUICK, *UNVERIFIED, *archive, *options, "-cp", path, main_class, *arguments]

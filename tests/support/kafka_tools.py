@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from functools import cache
 from typing import NamedTuple
 
-from tests.support.kafka_peer import QUICK, VERSION, kafka_libs, programs
+from tests.support.kafka_peer import QUICK, UNVERIFIED, VERSION, kafka_libs, programs
 from tests.support.leftovers import kept_for_session
 
 ANEW, BACKGROUND, LINGERING = "+", "&", "~"
@@ -31,7 +31,7 @@ class Printed(NamedTuple):
 class KafkaTools:
     def __init__(self, version: str = VERSION, heap: str = "512m") -> None:
         jars = sorted(map(str, kafka_libs(version).glob("*.jar")))
-        options = [f"-Xmx{heap}", *QUICK, f"-Dtools.path={':'.join([*jars, str(programs())])}"]
+        options = [f"-Xmx{heap}", *QUICK, *UNVERIFIED, f"-Dtools.path={':'.join([*jars, str(programs())])}"]
         line = ["java", *options, "-cp", str(programs()), "KafkaTools"]
         # The JVM exits when its input is closed.
         self._process = subprocess.Popen(
