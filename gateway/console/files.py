@@ -20,6 +20,7 @@ from gateway.console.records.json_paths import parse_columns
 from gateway.console.records.reading import check_not_recreated, leaderless_notes
 from gateway.console.request_context import RequestContext
 from gateway.console.views.records import (
+    download_cursor,
     formats_in,
     partition_of,
     record_at,
@@ -52,6 +53,8 @@ def _start_download(request: Request, filled: Mapping[str, str]) -> Response:
                 raise ClientError(f"{notes[0]} The file would be incomplete: choose a partition, or try again later")
             first, is_committed = context.fields["first"], bool(context.fields["committed"])
             cursor = parse_cursor(first) if first else start_cursor(context.client, topic, context.fields)
+            if not first:
+                cursor = download_cursor(context.client, topic, cursor, search)
             check_not_recreated(topic, cursor)
             notes = yield from download.lines(
                 context.client, topic.name, cursor, search, write, is_committed=is_committed

@@ -5,10 +5,13 @@ from __future__ import annotations
 import re
 from argparse import ArgumentTypeError
 from datetime import UTC, datetime, tzinfo
+from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from client.errors import ClientError
 from common.quantities import parse_timestamp
+
+_SHORT_HOUR: Final = re.compile(r"(?<![^ T])\d:\d\d")
 
 
 def parse_time(text: str, zone: str = "") -> int:
@@ -17,6 +20,7 @@ def parse_time(text: str, zone: str = "") -> int:
     `zone` is used if the text has no time zone. It is a name such as Europe/Berlin, or a UTC offset such as +02:00. The
     default is UTC, because pages show times in UTC if JavaScript is off.
     """
+    text = _SHORT_HOUR.sub(r"0\g<0>", " ".join(text.split()))
     # Pages leave out the date of today.
     today = f"{datetime.now(_parse_zone(zone)):%Y-%m-%d} " if re.match(r"\d\d:\d\d", text) else ""
     try:

@@ -103,6 +103,23 @@ class Condition:
         return (_CANONICAL.encode(found) == self._json) != self._is_negated
 
 
+class _Presence(Condition):
+    """Matches the records that have a field, whatever its value."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(path, "!=", "", is_quoted=True)
+
+    def _accepts(self, found: Any) -> bool:
+        return True
+
+
+def list_fields(text: str) -> dict[str, Matcher]:
+    """Returns each field that a search names, with a matcher for the records that have it. Raises ClientError."""
+    parser = _Parser(text)
+    parser.parse()
+    return {name: _Presence(parse_path(name)) for name in parser.fields}
+
+
 def parse_conditions(text: str) -> Matcher:
     """Parses a search by JSON fields, in which `&&` binds more tightly than `||`. Raises ClientError."""
     return _Parser(text).parse()
@@ -112,6 +129,7 @@ class _Parser:
     def __init__(self, text: str) -> None:
         self._rest = text.strip()
         self._depth = 0
+        self.fields: list[str] = []
 
     def parse(self) -> Matcher:
         matcher = self._alternatives()
@@ -152,6 +170,7 @@ class _Parser:
             wanted = parse_string(quoted) if quoted[0] == '"' else quoted[1:-1]
         else:
             wanted = self._container() if self._rest.startswith(("{", "[")) else self._bare_value()
+        self.fields.append(path)
         return Condition(parse_path(path), sign, wanted, is_quoted=bool(quoted))
 
     def _container(self) -> str:

@@ -8,14 +8,13 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-import msgspec
-
 from admin.dead_letters.reading import log_ranges, read_records
 from client.client import Client
 from client.errors import RefusedError
 from client.schemas.errors import RegistryRefusedError
 from client.schemas.serde import Decoded, Serde
 from client.schemas.wire import Source
+from gateway.console.indenting import indent_json
 from gateway.console.records.drafts import SCHEMA_ID, SUBJECT
 from schemas import InvalidValueError, Schema, json_values
 from schemas.examples import example_of
@@ -37,11 +36,11 @@ class TopicSchema(NamedTuple):
     def fill(self) -> dict[str, str]:
         """Returns the values that prefill the *Produce* form with this schema, and with an example key or value."""
         try:
-            example = msgspec.json.format(json_values.dump(example_of(self.schema, self.message)), indent=2).decode()
+            example = json_values.dump(example_of(self.schema, self.message)).decode()
         except InvalidValueError:
             example = ""
         return {
-            self.part: example,
+            self.part: indent_json(example) or example,
             f"{self.part}-form": SUBJECT if self.subject else SCHEMA_ID,
             f"{self.part}-schema": self.subject or str(self.schema_id),
             f"{self.part}-message": self.message or "",

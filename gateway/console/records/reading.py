@@ -112,6 +112,19 @@ def begin(
     return Cursor(direction, spans, min(STEP, max(FIRST_OFFSETS // max(len(wanted), 1), 2)), topic.id)
 
 
+def extend_to_log_ends(client: Client, topic: TopicState, cursor: Cursor) -> Cursor:
+    """Returns a cursor from `begin` with its ranges extended to the ends of the logs.
+
+    A list stops soon after its end time. A download reads on, because records may have been written late.
+    """
+    ends = offsets_at(client, [TopicPartition(topic.name, number) for number in cursor.spans], LATEST)
+    spans = {}
+    for partition, end in ends.items():
+        span = cursor.spans[partition.partition]
+        spans[partition.partition] = Span(min(span), max(*span, end))
+    return cursor._replace(direction=Direction.FORWARDS, spans=spans)
+
+
 def read(
     client: Client, topic: TopicState, cursor: Cursor, search: Search, count: int, columns: Sequence[Path] = ()
 ) -> Page:

@@ -22,6 +22,8 @@ from protocol.records.record import Header, RawRecord, Record
 from protocol.records.walk import decode_records
 
 TEXT_MAX: Final = 1000
+NO_END: Final = 1 << 63
+"""The end of `Search.times` if the search has only a start time."""
 PARTS: Final = ("value", "key", "headers")
 _MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": expression_matcher, "field": parse_conditions}
 _HEADER_SUFFIX: Final = HEADERS["key"].removeprefix("__key").encode()
@@ -37,6 +39,15 @@ class Search(NamedTuple):
     """The formatter that decodes records before they are searched. None leaves them as stored."""
     times: range | None = None
     """The range of timestamps that a record must be in to match. None means no restriction."""
+
+    @property
+    def until_ms(self) -> int | None:
+        return None if self.times is None or self.times.stop == NO_END else self.times.stop
+
+    def ends_before(self, batch: RecordBatch) -> bool:
+        """Whether neither this batch nor a later one can match. Only the broker's own timestamps are in order."""
+        is_log_append_time = bool(batch.timestamp_type)
+        return is_log_append_time and self.until_ms is not None and batch.max_timestamp >= self.until_ms
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
         """Returns the matching records of `batch` whose offsets are at least `start` and less than `end`."""

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-import msgspec
-
 from admin.dead_letters.headers import read_binary_number
 from admin.json_escapes import readable_json
 from common.escaping import escape
+from gateway.console.indenting import indent_json
 from gateway.console.records.decoding import Json
 from gateway.console.records.envelopes import read_event_type, unwrap, with_converted_payload
 from gateway.console.records.formatting import Formatted
@@ -129,11 +128,9 @@ def shown(
         return Preview("binary", text, len(data), is_cut, integer=_integer(data))
     if not keeps_escapes and "\\" in text:
         text = readable_json(text.encode()).decode()
-    if is_spread and not is_cut and text[:1] in ("{", "["):
-        try:
-            return Preview("json", _escape_layout(msgspec.json.format(text, indent=2)), len(data))
-        except msgspec.DecodeError, RecursionError:
-            pass
+    may_be_json = is_spread and not is_cut and text[:1] in ("{", "[")
+    if may_be_json and (indented := indent_json(text)):
+        return Preview("json", _escape_layout(indented), len(data))
     return Preview("text", _escape_layout(text) if is_spread else escape(text), len(data), is_cut)
 
 

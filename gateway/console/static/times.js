@@ -2,7 +2,7 @@
 "use strict";
 
 const UTC_KEY = "barnabas-utc";
-const TYPED_TIME = /^(\d{4})-?(\d\d)-?(\d\d)(?:.(\d\d)(?::?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)?)?)?$/;
+const TYPED_TIME = /^(\d{4})-?(\d\d)-?(\d\d)(?:.(\d\d|\d(?=:))(?::?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)?)?)?$/;
 
 let isUtc = localStorage.getItem(UTC_KEY) !== null;
 
@@ -38,7 +38,7 @@ function showTimes(within) {
 // Returns a typed time without a zone in the form that `Date` reads, or null.
 function isoOf(text) {
   const [, year, month, day, hour = "00", minute = "00", second = "00", fraction = ""] = TYPED_TIME.exec(text.trim()) ?? [];
-  return year ? `${year}-${month}-${day}T${hour}:${minute}:${second}.${fraction.padEnd(3, "0").slice(0, 3)}` : null;
+  return year ? `${year}-${month}-${day}T${two(hour)}:${minute}:${second}.${fraction.padEnd(3, "0").slice(0, 3)}` : null;
 }
 
 function offsetText(minutes) {
@@ -51,7 +51,7 @@ const typedField = (zone) => zone.form.elements.namedItem(zone.dataset.zone);
 
 function setZone(zone) {
   const field = typedField(zone);
-  if (field.disabled || !/^\s*(\d{4}-?[\dW]{2}|\d\d:\d\d)/.test(field.value)) zone.value = "";
+  if (field.disabled || !/^\s*(\d{4}-?[\dW]{2}|\d?\d:\d\d)/.test(field.value)) zone.value = "";
   else if (field.value !== zone.dataset.text || !zone.value) {
     const iso = isoOf(field.value);
     const minutes = iso && !isUtc ? Math.round((new Date(`${iso}Z`) - new Date(iso)) / 60000) : 0;

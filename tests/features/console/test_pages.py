@@ -24,7 +24,7 @@ from client.schemas.wire import framed
 from client.settings import Settings
 from client.topics import NewTopic, delete_topics, topic_names
 from common import quantities
-from gateway.console.records import download
+from gateway.console.records import download, time_ends
 from gateway.console.records.cursor import Cursor, Direction, Span
 from gateway.console.records.fetching import SingleFetcher
 from gateway.console.records.searching import Search
@@ -184,15 +184,76 @@ def test_a_download_has_the_records_of_its_list(served, monkeypatch):
 
 
 def test_a_search_says_that_nothing_matches(app):
-    def last_page(address):
-        text = ask(app, address).text
-        link = re.search(r'href="([^"]+)" data-way', text)
-        return last_page(unescape(link[1])) if link else text
-
-    assert "No matches" in last_page("/topics/orders?q=absent")
+    assert "No matches" in read_last_page(app, "/topics/orders?q=absent")
     # The 50 matches fill the first page, and the last one has none.
     query = urlencode({"q": "id<50", "by": "field", "from": "oldest"})
-    assert "No matches" not in last_page(f"/topics/orders?{query}")
+    assert "No matches" not in read_last_page(app, f"/topics/orders?{query}")
+
+
+def read_last_page(app, address):
+    text = ask(app, address).text
+    link = re.search(r'href="([^"]+)" data-way', text)
+    return read_last_page(app, unescape(link[1])) if link else text
+
+
+def test_a_search_without_matches_says_what_is_probably_wrong(app):
+    def search(text, kind=""):
+        return read_last_page(app, f"/topics/orders?{urlencode({'q': text, 'by': kind})}")
+
+    text = search("id=7 && total>0.5")
+    assert "This looks like a search by JSON field" in text
+    (again,) = re.findall(r'href="([^"]+)">Search that way', text)
+    assert len(whole(app, unescape(again))) == 1
+    assert re.search("No record .*has the field totl", search("id=7 && totl>0.5", "field"))
+    for text in (search("id=-1", "field"), search("absent")):
+        assert "No matches" in text and 'class="worse"' not in text
+
+
+def test_a_start_time_filters_and_a_download_reads_past_the_end_time(served, monkeypatch):
+    def download_values(address):
+        return [json.loads(line)["value"] for line in ask(served.app, address).text.splitlines()]
+
+    monkeypatch.setattr(time_ends, "LOOKAHEAD_OFFSETS", 1)
+    monkeypatch.setattr(time_ends, "SAMPLE_OFFSETS", 1)
+    now_ms = time.time_ns() // 1_000_000
+    ages_h = {"early": 50, "new-1": 1, "new-2": 1, "new-3": 1, "late": 49, "new-4": 1}
+    with served.connect() as client:
+        create(client, NewTopic("unsorted", 1))
+        for value, hours in ages_h.items():
+            record = Record(0, now_ms - hours * 3_600_000, None, value.encode(), [])
+            write_record(client, TopicPartition("unsorted", 0), record)
+    recent = ["new-1", "new-2", "new-3", "new-4"]
+    assert whole(served.app, "/topics/unsorted?from=time&at=2h") == recent
+    assert download_values("/topics/unsorted/download?from=time&at=2h") == recent
+    assert "The list ends before" not in ask(served.app, "/topics/unsorted?from=time&at=2h").text
+
+    listed = ask(served.app, "/topics/unsorted?until=2h").text
+    assert values_in(listed) == ["early"] and "a download has them" in listed
+    link = unescape(re.search('href="([^"]+)">JSON lines<', listed)[1])
+    assert download_values(link) == download_values("/topics/unsorted/download?until=2h") == ["early", "late"]
+
+
+def test_a_download_stops_at_its_end_time_if_the_broker_sets_the_timestamps(served, monkeypatch):
+    def count_fetch(fetcher, number, offset):
+        fetched.append(offset)
+        return fetch(fetcher, number, offset)
+
+    fetch, fetched = SingleFetcher.fetch, []
+    monkeypatch.setattr(download, "FETCH_CONFIG", FetchConfig(partition_bytes=1))  # One batch per fetch.
+    monkeypatch.setattr(SingleFetcher, "fetch", count_fetch)
+    with served.connect() as client:
+        create(client, NewTopic("stamped", 1, configs={"message.timestamp.type": "LogAppendTime"}))
+        for _ in range(5):
+            write(client, "stamped", b"x")
+    assert ask(served.app, "/topics/stamped/download?until=1h").text == "" and fetched == [0]
+
+
+def test_deep_nesting_makes_no_large_page(served):
+    with served.connect() as client:
+        create(client, NewTopic("nested", 1))
+        write(client, "nested", b"[" * 8000 + b"]" * 8000)
+    for address in ("/topics/nested/records/0/0", "/topics/nested/produce?like=0-0"):
+        assert 16_000 < len(ask(served.app, address).text) < 100_000
 
 
 def test_a_download_fails_beyond_the_log(app, served):

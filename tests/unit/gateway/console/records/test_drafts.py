@@ -34,3 +34,7 @@ def test_a_line_that_is_no_header_is_named(line: str) -> None:
 def test_bad_base64_is_named() -> None:
     with pytest.raises(ClientError, match="The key is not Base64"):
         from_field(BASE64, "ü!", "key")
+
+
+def test_spaces_around_a_name_or_a_value_are_dropped():
+    assert headers_in(" trace = a b ") == [("trace", b"a b")]
