@@ -300,7 +300,7 @@ class TestRefused:
         error = refused(data, ValidationRules(is_compacted=True))
         assert (error.code, error.meter) == (ErrorCode.INVALID_RECORD, InvalidRecords.NO_KEY_ON_COMPACTED_TOPIC)
         assert [each.batch_index for each in error.record_errors] == [1, 2]
-        assert "2 record(s)" in str(error)
+        assert "2 records without a key" in str(error)
 
     @pytest.mark.parametrize("codec", [0, 1])
     def test_timestamps_out_of_range(self, codec: int) -> None:

@@ -228,7 +228,7 @@ async def test_a_topic_that_is_no_longer_compacted(
     for _ in range(2):
         assert (await produce(client, "t", record(None, b"without a key"))).error_code == ErrorCode.INVALID_RECORD
     # Many clients discard the message in the response.
-    told = "t-0: records were refused: 1 record(s) without a key have been rejected: record 0: a compacted topic"
+    told = "t-0: records were refused: rejected 1 record without a key: record 0: a compacted topic"
     assert caplog.text.count(told) == 1
     assert None not in await latest(client, "t")
     assert not leftovers(node)
