@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
 from client.groups import Group
@@ -11,7 +13,7 @@ from client.tolerant_reader import Report, read_report
 from common.quantities import duration_text
 from protocol.errors import DecodeError
 from protocol.extensions.group_backlog import Backlog
-from protocol.extensions.group_lag import Age, GroupLag, LagQuery
+from protocol.extensions.group_lag import Age, GroupLag, LagQuery, TimeLag
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.extensions.unowned_partitions import UnownedPartitions
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -66,6 +68,11 @@ def describe_time_lag(client: Client, group: Group) -> GroupLag | None:
     except ClientError as error:
         client.warn(f"the lag in time is unknown: {error}")
         return None
+
+
+def as_lower_bound(lag: TimeLag) -> TimeLag:
+    """For a group whose lag is unknown in some partitions, in which an older record may be waiting."""
+    return lag if lag.waited is None else replace(lag, waited=Age(lag.waited.seconds, is_lower_bound=True))
 
 
 def age_text(age: Age) -> str:

@@ -24,7 +24,7 @@ from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, Posit
 from client.name_matching import UnknownNameError, did_you_mean, is_pattern, match_names
 from client.offsets import Offsets
 from client.partial_reader import PartialReader
-from client.time_lag import describe_time_lag
+from client.time_lag import as_lower_bound, describe_time_lag
 from commands.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.client.attempts import Attempts
 from commands.client.group_progress import PROGRESS_COLUMNS, progress_fields
@@ -145,6 +145,9 @@ def _run_list(options: argparse.Namespace) -> int:
         time_lags = reader.time_lags()
         # A broker that has just timed out would delay the list again.
         lags = _read_lags(client) if groups and not reader.failed_brokers else {}
+    for name, time_lag in time_lags.items():
+        if name not in lags or not lags[name]["lag_is_whole"]:
+            time_lag.total = as_lower_bound(time_lag.total)
     rows = (
         {"group": name, "state": group.state, "type": group.type}
         | lags.get(name, {"lag": None, "lag_is_whole": False})
@@ -240,6 +243,8 @@ def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
         raise UnknownNameError(f"Group {name} no longer exists")
     reach = describe_full_lag(client, group, reader)
     total, time_lag = sum_lag(group, reach), describe_time_lag(client, group)
+    if time_lag is not None and not total.is_whole:
+        time_lag.total = as_lower_bound(time_lag.total)
     return {
         "group": name,
         "state": group.state,

@@ -173,7 +173,7 @@ def render(view: TopView, width: int, height: int) -> Lines:
         _table(
             _GROUPS,
             [
-                (group, state, _format_lag(lag, is_whole), f"{change:+,.1f}")
+                (group, state, _format_lag(lag, is_whole), _format_change(change, is_whole))
                 for group, state, lag, change, is_whole in found.groups[:rows]
             ],
             width,
@@ -185,6 +185,11 @@ def _format_lag(lag: int, is_whole: bool) -> str:
     if is_whole:
         return f"{lag:,}"
     return f"{lag:,} or more" if lag else "unknown"
+
+
+def _format_change(change_per_s: float, is_whole: bool) -> str:
+    """A lag that falls in some partitions may rise faster in those where it is unknown."""
+    return f"{change_per_s:+,.1f}" if is_whole or change_per_s > 0 else "unknown"
 
 
 def _table(columns: Sequence[Column], rows: Sequence[Sequence[str]], width: int) -> Text:

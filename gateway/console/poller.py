@@ -172,7 +172,9 @@ class _Sampler:
         found = rates(self._before, sample, snapshot.topics, INTERNAL_TOPICS)
         has_rates = self._before is not None
         if has_rates:
-            self.points = append_sample(self.points, time.time(), found, sum_sizes(self._sizes), sample)
+            self.points = append_sample(
+                self.points, time.time(), found, sum_sizes(self._sizes), sample, snapshot.topics
+            )
         self._before = sample
         # A copy, because the sampler keeps changing its snapshot.
         kept = Snapshot(

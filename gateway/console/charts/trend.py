@@ -2,7 +2,8 @@
 
 The lag of a healthy group rises between commits, and drops at each commit, so two single values say little. This module
 compares the first part of the period with the last part. The lag is growing only if every value in the last part is
-above every value in the first part. The lag is shrinking only in the opposite case.
+above every value in the first part. The lag is shrinking only in the opposite case, and steady only
+if both parts have about the same lowest and highest value.
 
 Samples that are a minute apart can still rise for a while by chance, if each comes a little later after a commit. Such
 a rise is at most what arrives between two commits, so a change of that size is no trend.
@@ -37,14 +38,23 @@ def is_long_enough(history: LagHistory) -> bool:
 
 
 def measure_trend(
-    group: GroupLag, history: LagHistory, progress: Progress | None, written_per_s: float
+    group: GroupLag, history: LagHistory, progress: Progress | None, written_per_s: float, *, is_rest_idle: bool = False
 ) -> float | None:
     """Returns how fast a group's lag is growing, in records per second.
 
     The result is negative if the lag is shrinking, 0 if it is steady, and None if the trend is unknown.
     `written_per_s` is the rate at which the group's topics get records. If the lag is only partly known, `history`
-    must cover the same partitions, and the result is the trend in those.
+    must cover the same partitions, and the result is the trend in those. Then only a growth is reported, unless
+    `is_rest_idle` says that the other partitions have received no records.
     """
+    trend = _measure_known_part(group, history, progress, written_per_s)
+    is_good_news = trend is not None and trend <= 0
+    return None if is_good_news and not (group.lag_is_whole or is_rest_idle) else trend
+
+
+def _measure_known_part(
+    group: GroupLag, history: LagHistory, progress: Progress | None, written_per_s: float
+) -> float | None:
     if not group.lag:
         return 0.0 if group.lag_is_whole else None
     noise = max(NOISE_RECORDS_MIN, NOISE_S * written_per_s)
@@ -63,7 +73,9 @@ def measure_trend(
     elif max(*last, group.lag) < min(first) and slope < 0:
         opposite = {Progress.FALLING_BEHIND, Progress.STUCK}
     else:
-        return 0.0
+        # A lag is steady only if it stays within the same bounds, which a move of the offsets changes.
+        shift = max(abs(min(*last, group.lag) - min(first)), abs(max(*last, group.lag) - max(first)))
+        return 0.0 if shift <= noise else None
     is_noise = abs(slope) * span_s <= noise
     # The progress is more recent, and is that of the worst partition. A page must not show the opposite beside it.
     return None if is_noise or progress in opposite else slope

@@ -3,6 +3,8 @@
 "use strict";
 
 const LIVE_MS = 2000;
+const SLOW_LIVE_MS = 5000; // For pages that ask the brokers themselves.
+const LATE_MS = 8000;
 const AGAIN_MS = 10000;
 const NO_ANSWER = "The console is not responding.";
 const $ = (selector, within = document) => within.querySelector(selector);
@@ -26,7 +28,7 @@ async function pageAt(address, signal, form) {
   return page;
 }
 
-const problemIn = (page) => $(".problem[role=alert]", page)?.textContent ?? NO_ANSWER;
+const problemIn = (page) => $(".problem[role=alert], .refusal", page)?.textContent ?? NO_ANSWER;
 const problem = (text) => Object.assign(document.createElement("p"), { className: "problem", textContent: text });
 
 // Parts that change by themselves.
@@ -44,12 +46,12 @@ function rememberFocus(part) {
   return () => (alike()[placeAmongAlike] ?? all()[place])?.focus({ preventScroll: true });
 }
 
+const hasSelection = (part) => !getSelection().isCollapsed && part.contains(getSelection().anchorNode);
+
 // Takes the newer content. Focus, open details and the scroll position stay, and selected text is left alone.
 function renew(old, page) {
   const found = page.getElementById(old.id);
-  const selection = getSelection();
-  if (!found || found.innerHTML === old.innerHTML) return;
-  if (!selection.isCollapsed && old.contains(selection.anchorNode)) return;
+  if (!found || found.innerHTML === old.innerHTML || hasSelection(old)) return;
   const refocus = rememberFocus(old);
   const opened = new Map($$("summary", old).map((each) => [each.textContent, each.parentNode.open]));
   const scrolled = $(".wide", old)?.scrollLeft;
@@ -65,20 +67,34 @@ let isPressed = false; // A click is lost if its link is replaced between press 
 addEventListener("pointerdown", () => (isPressed = true));
 for (const kind of ["pointerup", "pointercancel", "click"]) addEventListener(kind, () => (isPressed = false));
 
+let renewedAt = new Date();
+
+function showStale(cause) {
+  const text = `This page is out of date. It is from ${partsOf(renewedAt).slice(0, 2).join(" ")}. ${cause}`;
+  if ($("#stale").textContent !== text) $("#stale").textContent = text; // A screen reader would repeat it.
+  $("#stale").hidden = false;
+}
+
 async function keepLive() {
   while ($("[data-live]")) {
-    await pause(LIVE_MS);
+    await pause($("[data-live=slow]") ? SLOW_LIVE_MS : LIVE_MS);
     if (document.hidden) continue;
     const here = location.href;
+    const late = setTimeout(showStale, LATE_MS, "The cluster or the console is slow to respond.");
     const page = await pageAt($("[data-live-from]")?.dataset.liveFrom ?? here).catch(() => null);
-    const isWhole = page && $("[data-live]", page);
-    $("#stale").hidden = Boolean(isWhole);
-    if (!isWhole) $("#stale").textContent = `This page is out of date. ${page ? problemIn(page) : NO_ANSWER}`;
-    else if (here === location.href && !isPressed) {
-      for (const each of $$("[data-live]")) renew(each, page);
-      for (const each of $$("[data-load][data-version]")) expire(each, page);
-    }
+    clearTimeout(late);
+    if (!page || !$("[data-live]", page)) showStale(page ? problemIn(page) : NO_ANSWER);
+    else if (here === location.href && !isPressed) renewAll(page);
   }
+}
+
+function renewAll(page) {
+  for (const each of $$("[data-live]")) renew(each, page);
+  for (const each of $$("[data-load][data-version]")) expire(each, page);
+  if (!$$("[data-live], [data-load]").some(hasSelection)) {
+    renewedAt = new Date();
+    $("#stale").hidden = true;
+  } else if (new Date() - renewedAt > LATE_MS) showStale("It is paused while text is selected.");
 }
 
 // The rest of the page has changed in a way that this part may contradict. So it says that it is loading again.
@@ -192,6 +208,9 @@ document.addEventListener("click", ({ target }) => {
   else if (target.closest("[data-zone-switch]")) switchZone();
   else if (target.matches("[data-keys]")) $("#keys").showModal();
 });
+
+// A preview is the response to a POST, which *Back* cannot show again. This makes it return to the form instead.
+if ($("form[method=post] [name=form-id]")) history.replaceState(null, "", location.href);
 
 addEventListener("pageshow", () => $$("form").forEach(showFields)); // The browser has put typed values back by then.
 $$("form").forEach(showFields);

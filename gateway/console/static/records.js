@@ -29,9 +29,10 @@ async function more(link) {
       if (!way || (way === "search" && body.rows.length >= until)) break;
     } else {
       // The link keeps the position, so Live misses nothing while a broker or the console restarts.
+      // Only a deleted topic stops it.
       $("#more [role=alert]")?.remove();
       $("#more").append(Object.assign(problem(page ? problemIn(page) : NO_ANSWER), { role: "alert" }));
-      if (way !== "live") break;
+      if (way !== "live" || page?.querySelector("[data-status='404']")) break;
     }
   }
   showStop(false);

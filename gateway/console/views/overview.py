@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, Final
 
+from client.errors import ClientError
 from gateway.console.charts.table import RECORDS, SIZE, TOTAL_LAG
 from gateway.console.request_context import RequestContext
 from gateway.console.views.charts import chart_panel
@@ -33,4 +35,6 @@ def overview(context: RequestContext) -> Mapping[str, Any]:
 
 def findings(context: RequestContext) -> Mapping[str, Any]:
     user = context.user_context
+    with suppress(ClientError):  # The check reports a cluster that does not respond.
+        user.poller.cluster()  # Only a running poll notices a failure that outdates the last check.
     return {"report": user.doctor.report(user.poller.recall_health_version())}

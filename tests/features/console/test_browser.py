@@ -113,6 +113,16 @@ def test_the_tour_has_every_page() -> None:
         assert any(compile_path(path)[0].match(each.partition("?")[0]) for each in WITH_DATA), path
 
 
+def test_every_page_refreshes_itself_or_says_from_when_it_is(page: Page) -> None:
+    """A topic's frame and the note about silent brokers refresh on every page, so they do not count."""
+    for each in WITH_DATA:
+        is_form = bool(list_offered(f'href="{each}"'))
+        if not is_form and "/records/" not in each:  # A record never changes.
+            text = page.request.get(each).text()
+            live = set(re.findall(r'id="([\w-]+)"[^>]* data-live[ =>]', text)) - {"silent", "facts"}
+            assert live or "As of <time" in text, each
+
+
 @pytest.fixture(scope="module")
 def on_desk(browser: Browser, address: str) -> Iterator[Page]:
     with tab(browser, address) as opened:
@@ -147,7 +157,9 @@ def test_a_page_has_its_data_and_no_fault(
 
 def test_a_phone_has_the_whole_menu_and_chooses_dead_letters(at_night: Page) -> None:
     visit(at_night, "/group/dead-letters?id=printers")
-    assert at_night.evaluate("[...document.querySelectorAll('time')].map((each) => each.getClientRects().length)") == [
+    assert at_night.evaluate(
+        "[...document.querySelectorAll('td time')].map((each) => each.getClientRects().length)"
+    ) == [
         1,
         1,
     ]

@@ -50,7 +50,7 @@ def test_an_administrator_sees_the_changes_and_others_do_not(browser, served, tm
         page.get_by_label("Topic", exact=True).fill("orders")
         page.get_by_role("button", name="Show").click()
         expect(rows).to_have_count(4)
-        expect(rows.nth(2)).to_contain_text("segment.ms=700000 (was 600000)")
+        expect(rows.nth(2)).to_contain_text("segment.ms=11m 40s (was 10m)")
         expect(rows.last).to_contain_text(f"claims to be {MARKUP}")
         page.get_by_label("User", exact=True).fill("ann")
         page.get_by_label("Since").fill("1h")

@@ -193,7 +193,7 @@ def read_console(cluster):
         app = without_login(
             app_of(setup, Pages(setup)), UserContext(clients, FakePoller(view), FakeDoctor(), WithoutSeries())
         )
-        in_row = rf'(?s)id={GROUP}">.*?<td class="n">(.*?)</td>'
+        in_row = rf'(?s)id={GROUP}">.*?<td class="n"[^>]*>(.*?)</td>'
         places = {
             "/": in_row,
             "/groups": in_row,
