@@ -68,6 +68,8 @@ class Unread(NamedTuple):
     type: str
     records: int
     records_max: int
+    uncommitted: int = 0
+    """How many of `records` are in partitions where the group has no offset. Its lag leaves those out."""
 
     def describe(self) -> str:
         # A queue may have finished some of the records after its start offset.
@@ -77,7 +79,10 @@ class Unread(NamedTuple):
                 f"{subject} loses up to {pluralize(self.records_max, 'unread record')} if the newer records are larger."
             )
         bound = f", or up to {self.records_max:,} if the newer records are larger"
-        return f"{subject} has not {verb} {self.records:,} of them{bound if self.records < self.records_max else ''}."
+        text = f"{subject} has not {verb} {self.records:,} of them{bound if self.records < self.records_max else ''}."
+        if self.uncommitted and self.type != SHARE:
+            text += f" That includes {self.uncommitted:,} in partitions without a commit, which its lag leaves out."
+        return text
 
 
 class TopicDeletion(NamedTuple):
@@ -205,7 +210,7 @@ def count_deletions(
 
     def count_topic(topic: str) -> TopicDeletion:
         own = losses_of.get(topic, [])
-        unread = [Unread(each.id, each.type, *_count(own, each.offsets)) for each in readers_of.get(topic, ())]
+        unread = [_count_unread(own, each) for each in readers_of.get(topic, ())]
         behind = sorted(
             (each for each in unread if each.records_max), key=lambda each: (-each.records, -each.records_max)
         )
@@ -213,6 +218,11 @@ def count_deletions(
 
     topics = map(count_topic, sorted(losses_of.keys() | unknown_of.keys()))
     return Deletions(sorted(topics, key=lambda each: -each.records), readers)
+
+
+def _count_unread(losses: Sequence[DeletedRange], reader: Reader) -> Unread:
+    uncommitted = [each for each in losses if reader.offsets.get(each.partition) is None]
+    return Unread(reader.id, reader.type, *_count(losses, reader.offsets), _count(uncommitted, {}).records)
 
 
 def _count(losses: Sequence[DeletedRange], read: Mapping[TopicPartition, int | None]) -> Count:
