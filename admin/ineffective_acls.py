@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from difflib import get_close_matches
 from functools import cached_property
 from ipaddress import ip_address
 from typing import Final
@@ -29,6 +30,8 @@ _USERS: Final = re.compile(r".*[,;]\s*User:.*|[^\s=,;]+([,;][^\s=,;]+)+", re.DOT
 
 It does not match `Doe, John` (a space after the comma) or a distinguished name, because each of these is a single user.
 """
+_TYPO_SIMILARITY: Final = 0.75
+"""`Usr`, `Uesr` and `Users` reach this, and `UserGroup` does not."""
 _DISTINGUISHED: Final = re.compile(r"\s*[\w.]+\s*=")
 _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 
@@ -121,8 +124,9 @@ def canonical_user(name: str) -> str:
 
 def _problem_with_user(principal: str) -> str | None:
     kind, _, name = principal.partition(":")
-    if kind.lower() != "user":
-        return None  # Kafka may be configured with other principal types.
+    if kind.lower() != "user":  # Kafka may be configured with other principal types.
+        is_typo = bool(get_close_matches(kind.lower(), ["user"], cutoff=_TYPO_SIMILARITY))
+        return f"{principal} has the type {kind}, but logins have the type User: give User:{name}" if is_typo else None
     if is_user_list(name):
         return f"{principal} is compared as one name: make an ACL for each user"
     if name.endswith(WILDCARD) and name != WILDCARD:

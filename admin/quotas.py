@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import math
 from collections.abc import Callable, Mapping, Sequence
+from ipaddress import ip_address
 from typing import Final
 
 from admin.ineffective_acls import canonical_user, is_user_list
@@ -95,6 +96,15 @@ def without_principal_type(entity: Mapping[str, str | None]) -> dict[str, str | 
     return {**entity, "user": name} if kind.lower() == "user" and name else dict(entity)
 
 
+def is_invalid_address(name: str) -> bool:
+    """Whether a name is meant as an IP address, but is none. Clusters accept 10.0.0.999 as the name of a host."""
+    try:
+        ip_address(name)
+    except ValueError:
+        return name.replace(".", "").isdecimal()
+    return False
+
+
 def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
     """Returns a warning for each name in a quota entity that is unlikely to match any client, such as `app-*`.
 
@@ -111,6 +121,8 @@ def find_ineffective_names(entity: Mapping[str, str | None]) -> list[str]:
             advice = "quotas have no patterns"
         elif name != name.strip():
             advice = f"write it as {name.strip()}"
+        elif kind == "ip" and is_invalid_address(name):
+            advice = "it is not an IP address"
         elif kind != "user":
             continue
         elif is_user_list(name):

@@ -18,7 +18,7 @@ from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.quotas import alter_quotas
 from client.users import NewPassword, alter_passwords
-from protocol.acls import ResourceType
+from protocol.acls import WILDCARD, ResourceType
 from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS
 
@@ -33,6 +33,12 @@ class _Step(NamedTuple):
     """Whether the later steps run although the cluster refuses this one."""
     remedy: str | None = None
     """What to do if this step fails, if the same login cannot repeat it."""
+
+
+def check_new_name(name: str) -> None:
+    """Raises ClientError for the one name that ACLs cannot tell from other users."""
+    if name == WILDCARD:
+        raise ClientError(f"A user cannot be named {WILDCARD}, because User:{WILDCARD} means everybody in ACLs")
 
 
 def may_be_half_created(mechanisms: Collection[str]) -> bool:

@@ -254,12 +254,25 @@ def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False
 
     Both numbers are -1 if the user may not see the topic's settings.
     """
+    created = create_and_describe(client, topic, validate_only=validate_only)
+    return created.partitions, created.replicas
+
+
+class CreatedTopic(NamedTuple):
+    partitions: int
+    replicas: int
+    settings: dict[str, str]
+    """The effective settings. Empty if the user may not see them."""
+
+
+def create_and_describe(client: Client, topic: NewTopic, *, validate_only: bool = False) -> CreatedTopic:
     sender = _Sender(client)
 
-    def attempt() -> tuple[int, int]:
+    def attempt() -> CreatedTopic:
         (result,) = _create(sender, [topic], validate_only)
         check(result.error_code, result.error_message, "create", topic=result.name)
-        return result.num_partitions, result.replication_factor
+        settings = {each.name: each.value for each in result.configs or () if each.value is not None}
+        return CreatedTopic(result.num_partitions, result.replication_factor, settings)
 
     return client.retry(attempt)
 

@@ -337,6 +337,11 @@ class Registry:
                 return None
             raise
 
+    def effective_level(self, subject: str) -> str:
+        """Returns the compatibility level that applies to a subject: its own, its context's, or the registry's."""
+        context = context_prefix(subject)
+        return self.level(subject) or (context and self.level(context)) or self.level() or "BACKWARD"
+
     def mode(self, subject: str, *, is_own: bool = False) -> str | None:
         """Returns a subject's effective mode, such as READWRITE.
 
@@ -392,9 +397,12 @@ class Registry:
             return self._change(response_type, "DELETE", path, permanent=permanent)
         except RegistryRefusedError as error:
             referred = _REFERRED.search(str(error)) if error.code == REFERENCE_EXISTS else None
-            if referred is None or not (names := self._describe_referrers(referred[1], referred[2], permanent)):
+            if referred is None:
                 raise
-            raise RegistryRefusedError(error.status, error.code, f"{error} Delete {', '.join(names)} first.") from None
+            subject, version = referred.groups()
+            names = ", ".join(self._describe_referrers(subject, version, permanent)) or "them"
+            message = f"Other schemas refer to version {version} of '{subject}'. Delete {names} first."
+            raise RegistryRefusedError(error.status, error.code, message) from None
 
     def _describe_referrers(self, subject: str, version: str, deleted: bool) -> list[str]:
         ids = self._ask(list[int], "GET", f"{_of(subject)}/versions/{version}/referencedby", deleted=deleted)

@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
+from admin import policy_settings
 from admin.effects.settings import predict_settings, select_deleting
 from admin.ineffective_settings import find_ineffective_changes
 from admin.setting_guards import find_dead_letter_refusals, find_refusals
@@ -62,6 +63,8 @@ def change_settings(
     if kind == "topic":
         for name, warning in check_compaction(client, names, settings).items():
             problems[name].append(warning)
+        for name, warnings in policy_settings.check_changes(client, names, values).items():
+            problems[name] += [f"{name}: {each}" for each in warnings]
     question = f"Change the settings of {'the cluster' if kind == 'cluster' else describe_names(names, kind)}?"
     changes = dict.fromkeys(resources, values)
     if review_deletions(client, options, lambda: predict_settings(client, changes)._replace(details=details), question):

@@ -16,7 +16,7 @@ from client.topics import (
     Partition,
     Topic,
     all_topics,
-    create_topic,
+    create_and_describe,
     describe_topics,
     topic_names,
 )
@@ -263,7 +263,9 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
 
 
 def _run_create(options: argparse.Namespace) -> int:
+    from admin.policy_settings import describe_unused
     from admin.setting_guards import choose_new_settings
+    from config.retention import POLICY
 
     partitions = CLUSTER_DEFAULT if options.partitions is None else options.partitions
     replicas = CLUSTER_DEFAULT if options.replicas is None else options.replicas
@@ -279,9 +281,11 @@ def _run_create(options: argparse.Namespace) -> int:
             configs = choose_new_settings(name, settings, is_forced=options.force)
             try:
                 with config_error_hints("topic", settings):
-                    _, given = create_topic(client, NewTopic(name, partitions, replicas, configs=configs))
-                if 0 < replicas < given:
-                    warn(f"{name} has {given} replicas, which is the cluster's minimum for this user")
+                    created = create_and_describe(client, NewTopic(name, partitions, replicas, configs=configs))
+                if 0 < replicas < created.replicas:
+                    warn(f"{name} has {created.replicas} replicas, which is the cluster's minimum for this user")
+                unused = describe_unused(settings, (configs | created.settings).get(POLICY))
+                warn(*(f"{name}: {each}" for each in unused.values()))
             except RefusedError as error:
                 if error.code != ErrorCode.TOPIC_ALREADY_EXISTS or not options.if_not_exists:
                     raise

@@ -76,9 +76,10 @@ def list_users(options: argparse.Namespace) -> int:
 
 
 def create_user(options: argparse.Namespace) -> int:
-    from admin.user_changes import DEFAULT_MECHANISMS, may_be_half_created
+    from admin.user_changes import DEFAULT_MECHANISMS, check_new_name, may_be_half_created
     from client.users import describe_passwords
 
+    check_new_name(options.name)
     with client_of(options) as client:
         present = describe_passwords(client, [options.name]).get(options.name, {})
         if may_be_half_created(present) and not options.mechanism:

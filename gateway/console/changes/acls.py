@@ -7,10 +7,11 @@ from typing import Any, Final
 
 from admin.acl_syntax import KINDS, OPERATION_WORDS, ROLES, AclSyntaxError, entries, parse
 from admin.ineffective_acls import AclChecker
-from client.acls import create_acls, delete_acls, describe_acls
+from client.acls import Entry, Pattern, create_acls, delete_acls, describe_acls
 from client.errors import ClientError
 from client.name_matching import UnknownNameError
 from gateway.console.changes.change import wait_until
+from gateway.console.changes.previews import Preview
 from gateway.console.pages import address
 from gateway.console.request_context import RequestContext
 from gateway.console.views.access import AclGroup, acls_in
@@ -35,7 +36,28 @@ def choices(context: RequestContext) -> Mapping[str, Any]:
     return {"kinds": list(KINDS), "operations": {word: kinds for word, kinds in operations.items() if kinds}}
 
 
+def preview_creation(context: RequestContext) -> Preview | None:
+    """Asks if the principal is not a user, as happens when a user's name has a colon."""
+    principal = context.fields["principal"].strip()
+    kind, colon, _ = principal.partition(":")
+    if not colon or kind == "User":
+        return None
+    _read_acls(context)
+    warning = (
+        f"{principal} is a principal of the type {kind}, which only a plug-in of Apache Kafka can give to a login. "
+        f"For a user of this name, write User:{principal}"
+    )
+    return Preview([warning], ("principal",), state=None)
+
+
 def create(context: RequestContext) -> str:
+    pattern, new = _read_acls(context)
+    create_acls(context.client, pattern, new)
+    wait_until(lambda: {*new} <= {*describe_acls(context.client, pattern).get(pattern, ())})
+    return _list_address(context, new[0].principal)
+
+
+def _read_acls(context: RequestContext) -> tuple[Pattern, list[Entry]]:
     fields = context.fields
     principal, name = fields["principal"].strip(), fields["name"].strip()
     operations = [word for word in (*ROLES, *OPERATION_WORDS) if fields[f"may-{word}"]]
@@ -50,9 +72,7 @@ def create(context: RequestContext) -> str:
         raise ClientError(str(error)) from None
     AclChecker(context.client).check(acls)
     ((pattern, new),) = acls.items()
-    create_acls(context.client, pattern, new)
-    wait_until(lambda: {*new} <= {*describe_acls(context.client, pattern).get(pattern, ())})
-    return _list_address(context, new[0].principal)
+    return pattern, new
 
 
 def one_acl(context: RequestContext) -> Mapping[str, Any]:

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from client.errors import ClientError
 from client.schemas.errors import RegistryRefusedError
-from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference
+from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition, Reference, Registry, Verdict
 from gateway.console.changes.previews import Preview
 from gateway.console.pages import address
 from gateway.console.request_context import Fields, RequestContext
 from gateway.console.views.lists import int_of
 from gateway.console.views.schemas import changed_lines, level_of, spread
+from schemas import levels
+from schemas.errors import InvalidSchemaError
 from schemas.levels import Level
 
 TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
+CONFLICTS_MAX: Final = 10
+_CLOSED_MODES: Final = ("READONLY", "READONLY_OVERRIDE", "IMPORT")
 
 
 def draft(context: RequestContext) -> Mapping[str, Any]:
@@ -29,26 +33,77 @@ def draft(context: RequestContext) -> Mapping[str, Any]:
     return {"draft": fields, "types": TYPES}
 
 
+class CheckedSchema(NamedTuple):
+    version: int
+    """The number that the schema will get."""
+    level: str | None
+    """The subject's compatibility level. None for a subject without versions, or if the login may not read it."""
+    lines: list[tuple[str, str]]
+    """The difference from the latest version."""
+    conflicts: list[str]
+    """What breaks for readers of the latest version's records. Only the level NONE accepts that."""
+
+
 def check(context: RequestContext) -> Preview | None:
-    """Checks the entered schema. The preview shows its changed lines, or None if the subject is new."""
+    """Raises ClientError if the registry would not register the entered schema."""
     if "schema" not in context.fields:
         return None
     registry, subject, definition = context.serde.registry, _subject(context.fields), _definition(context.fields)
-    inputs = ("subject", "type", "schema", "references")
+    if (mode := registry.mode(subject)) in _CLOSED_MODES:
+        raise ClientError(f"The subject is in the mode {mode}, so it accepts no new schema")
+    versions = _list_versions(registry, subject, deleted=False)
+    if not versions:
+        registry.parsed(definition, subject, is_new=True)  # Some registries check nothing without a version.
+    elif known := registry.look_up(subject, definition):
+        raise ClientError(f"The subject already has this schema, as version {known.version}")
+    level = _read_level(registry, subject) if versions else None
     try:
-        latest = registry.version(subject)
+        verdict = registry.check(subject, definition)
+    except RegistryRefusedError as error:
+        if versions or error.status not in (404, 405):
+            raise
+        verdict = Verdict(True, [])
+    if not verdict.is_compatible:
+        reasons = _list_conflicts(registry, subject, definition, level, versions) or verdict.reasons
+        text = "; ".join(each.rstrip(".") for each in reasons) or "the registry gives no reason"
+        problem = "is not compatible with the subject's earlier versions" if versions else "is not valid"
+        raise ClientError(f"The schema {problem}: {text}")
+    number = max(_list_versions(registry, subject, deleted=True), default=0) + 1
+    latest = registry.version(subject, versions[-1]) if versions else None
+    lines = list(changed_lines(latest, definition)) if latest else []
+    conflicts = _list_conflicts(registry, subject, definition, "BACKWARD", versions) if level == "NONE" else []
+    checked = CheckedSchema(number, level, lines, conflicts)
+    return Preview(checked, ("subject", "type", "schema", "references"), (number, level, latest and latest.id))
+
+
+def _list_versions(registry: Registry, subject: str, *, deleted: bool) -> list[int]:
+    try:
+        return registry.versions(subject, deleted=deleted)
     except RegistryRefusedError as error:
         if error.status != 404:
             raise
-        registry.parsed(definition, subject)
-        return Preview(None, inputs, state=None)
-    if known := registry.look_up(subject, definition):
-        raise ClientError(f"The subject already has this schema, as version {known.version}")
-    verdict = registry.check(subject, definition)
-    if not verdict.is_compatible:
-        reasons = "; ".join(each.rstrip(".") for each in verdict.reasons) or "the registry gives no reason"
-        raise ClientError(f"The schema is not compatible with the subject's earlier versions: {reasons}")
-    return Preview(list(changed_lines(latest, definition)), inputs, state=(latest.version, latest.id))
+        return []
+
+
+def _read_level(registry: Registry, subject: str) -> str | None:
+    try:
+        return registry.effective_level(subject)
+    except RegistryRefusedError:
+        return None
+
+
+def _list_conflicts(
+    registry: Registry, subject: str, definition: Definition, level: str | None, versions: Sequence[int]
+) -> list[str]:
+    """Compares the schemas here, because a registry's own messages name neither the field nor its types."""
+    if level is None or level not in Level:
+        return []
+    earlier = ((each, registry.parsed(registry.version(subject, each), subject)) for each in reversed(versions))
+    try:
+        conflict = levels.check(Level(level), registry.parsed(definition, subject, is_new=True), earlier)
+    except ClientError, InvalidSchemaError:
+        return []
+    return conflict.sentences()[:CONFLICTS_MAX] if conflict else []
 
 
 def register(context: RequestContext) -> str:

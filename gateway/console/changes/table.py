@@ -9,7 +9,7 @@ from gateway.console.changes.change import FormAction, no_context
 from gateway.console.views.topics import before_deletion
 
 CHANGES: Final = (
-    FormAction("/new-topic", "topics/new.html", no_context, topics.create, "created"),
+    FormAction("/new-topic", "topics/new.html", no_context, topics.create, "created", topics.preview_creation),
     FormAction(
         "/topics/{topic}/delete",
         "topics/delete.html",
@@ -71,8 +71,10 @@ CHANGES: Final = (
     FormAction("/access/users/new", "access/password.html", users.new_user, users.create, "created"),
     FormAction("/access/users/password", "access/password.html", users.one_user, users.change_password, "saved"),
     FormAction("/access/users/delete", "access/delete_user.html", users.before_deletion, users.delete, "deleted"),
-    FormAction("/access/acls/new", "access/new_acl.html", acls.choices, acls.create, "created"),
+    FormAction("/access/acls/new", "access/new_acl.html", acls.choices, acls.create, "created", acls.preview_creation),
     FormAction("/access/acls/delete", "access/delete_acl.html", acls.one_acl, acls.delete, "deleted"),
-    FormAction("/access/quotas/set", "access/set_quota.html", quotas.choices, quotas.set_quota, "saved"),
+    FormAction(
+        "/access/quotas/set", "access/set_quota.html", quotas.choices, quotas.set_quota, "saved", quotas.preview_quota
+    ),
     FormAction("/access/quotas/delete", "access/delete_quota.html", quotas.one_quota, quotas.delete, "deleted"),
 )

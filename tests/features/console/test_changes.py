@@ -61,7 +61,7 @@ def test_forms_warn_of_changes_that_can_cost_records(served: Served) -> None:
 
 
 def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
-    create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90s\r\n")
+    create(served, "letters", partitions="2", policy="compact,delete", settings="retention.ms = 90s\r\n")
     assert "letters" in ask(served.app, "/topics").text
     assert send(served.app, "/topics/letters/extend", partitions="3").status == 303
     assert send(served.app, "/topics/letters/setting?key=retention.ms", value="81.234s").status == 303

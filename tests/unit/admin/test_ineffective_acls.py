@@ -123,3 +123,11 @@ def test_other_names_are_refused_with_the_valid_form(
 ) -> None:
     with pytest.raises(ClientError, match=form):
         check(monkeypatch, pattern=pattern)
+
+
+def test_a_mistyped_principal_type_is_refused_and_other_types_are_not(monkeypatch):
+    for kind in ("Usr", "Users", "uesr"):
+        with pytest.raises(ClientError, match="give User:eve"):
+            check(monkeypatch, principal=f"{kind}:eve")
+    for kind in ("Group", "UserGroup", "Role"):
+        check(monkeypatch, principal=f"{kind}:eve")

@@ -26,6 +26,12 @@ SUCCESSES = (
     ("config set topic orders retention.ms=5s", ""),
     ("config unset topic orders retention.ms", ""),
     ("config unset topic orders retention.ms", "retention.ms was not set for topic orders"),
+    ("topic create latest -c cleanup.policy=compact -c retention.ms=1d", "latest: retention.ms has no effect"),
+    ("topic create plain -c delete.retention.ms=1d", "plain: delete.retention.ms has no effect"),
+    ("config set topic latest retention.bytes=1GB", "latest: retention.bytes has no effect"),
+    ("config set topic latest retention.bytes=-1", ""),
+    ("config set topic latest cleanup.policy=compact,delete -y", ""),
+    ("config set topic latest cleanup.policy=compact", "latest: retention.ms has no effect"),
     ("topic create _schemas", ""),
     ("config set topic _schemas retention.ms=-1", ""),
     ("config set cluster max.connections=5000", ""),
@@ -44,6 +50,8 @@ SUCCESSES = (
     ("quota set user * producer_byte_rate=1MB", "the default for all is default-user"),
     ("quota list", "the default for all is default-user"),
     ("quota unset user *", ""),
+    ("quota set ip 10.0.0.999 connection_creation_rate=5", "it is not an IP address"),
+    ("quota unset ip 10.0.0.999", ""),
     ("quota set user User:alice producer_byte_rate=1MB", "this one is for alice"),
 )
 
