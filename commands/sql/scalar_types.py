@@ -17,14 +17,15 @@ from commands.sql.syntax import quote
 NUMERIC_TEXT: Final = r"regexp_full_match(x, ' *[-+]?[0-9][0-9.,]*([eE][-+]?[0-9]+)? *')"
 REGIONAL_DATE: Final = "date"
 NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_MARKERS)})"
-LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$')
-    then regexp_replace(x, '[0-9]', '0', 'g') when {NULL_MARKER} then null
+LAYOUT: Final = f"""case when {NULL_MARKER} then null
+    when not contains('0123456789+- ', left(x, 1)) then ''
+    when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$') then regexp_replace(x, '[0-9]', '0', 'g')
     when regexp_matches(x, '^[0-9][0-9]?[-/.][0-9][0-9]?[-/.][0-9]{{4}}') then '{REGIONAL_DATE}' else '' end"""
 """An SQL expression that classifies the string `x` by its format.
 
 For a number, the result is the text with every digit replaced by 0, such as `00.0` for `12.5`. For a date such as
 31.01.2026, the result is REGIONAL_DATE. For a null marker such as NA, it is NULL. For anything else, it is an empty
-string.
+string. The first character rules out most words, which is faster than a pattern.
 """
 _EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
 _SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"

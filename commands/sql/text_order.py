@@ -294,7 +294,8 @@ class _OrderCheck:
             row_sets = [source.table]
         text = "v ->> '$'" if source.kind is TextKind.JSON else "v"
         for rows in dict.fromkeys(row_sets):
-            yield f"select {text} as x, v::text as sorted from (select {source.expression} as v from {rows})"
+            # Without the unnest, DuckDB would parse each row's JSON again for every condition on x.
+            yield f"select unnest([{text}]) as x, v::text as sorted from (select {source.expression} as v from {rows})"
 
     def _orders_text(self, condition: Node) -> bool:
         return any(id(each) in self._doubtful_nodes for each in walk(condition))
