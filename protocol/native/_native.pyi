@@ -72,7 +72,7 @@ type Fetched = tuple[bytes | str, int, int, int, int, int, Any]
 """Id or name of the topic, partition, high watermark, last stable offset, log start offset, size and records."""
 
 def read_produce(
-    frame: Buffer, crc32c: Checksum, load_lz4: Callable[[], Callable[[bytes, int], bytes] | None], /
+    frame: Buffer, crc32c: Checksum, load_lz4: Callable[[], Callable[[bytes, int], bytes]], /
 ) -> tuple[int, int, list[Produced], str | None, bytearray] | None: ...
 def write_batch(
     fd: int, frame: Buffer, start: int, size: int, first_offset: int, leader_epoch: int, position: int, /

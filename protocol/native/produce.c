@@ -81,8 +81,8 @@ static int find_lz4_block(Cursor frame, Cursor *block)
     return block->at != NULL && size > 0 && size <= LZ4_BLOCK_BYTES && take_int(&frame, 4, &end_mark) && end_mark == 0;
 }
 
-/* Validates the records of an lz4 batch, if they are one block and the library is installed. For a small batch, doing
- * so in Python takes several times as long as the decompression. Returns 0 if they are invalid. */
+/* Validates the records of an lz4 batch, if they are one block. For a small batch, doing so in Python takes several
+ * times as long as the decompression. Returns 0 if they are invalid. */
 static int check_lz4_records(Produced *produced, const Batch *batch, Found *found)
 {
     Cursor block;
@@ -90,8 +90,6 @@ static int check_lz4_records(Produced *produced, const Batch *batch, Found *foun
         return 1;
     if (produced->decompress_lz4 == NULL && (produced->decompress_lz4 = PyObject_CallNoArgs(produced->load_lz4)) == NULL)
         return 0;
-    if (produced->decompress_lz4 == Py_None)
-        return 1;
     PyObject *payload = PyObject_CallFunction(produced->decompress_lz4, "y#i", (const char *)block.at,
                                               (Py_ssize_t)(block.end - block.at), LZ4_BLOCK_BYTES);
     char *start;
