@@ -17,6 +17,7 @@ _MODULES: Final = (
     *("broker.node.node", "broker.environment.store_process", "gateway.for_node"),
     # These libraries have machine code, and are loaded only when they are needed.
     *("confluent_kafka", "cramjam", "httptools", "lz4.frame", "obstore", "re2", "regex", "uvloop", "zstandard"),
+    "zlib_ng.zlib_ng",
 )
 
 

@@ -117,15 +117,26 @@ def _compress_gzip(data: Buffer, level: int | None) -> bytes:
     return compressor.compress(data) + compressor.flush()
 
 
+@cache
+def _import_zlib_ng() -> Any:
+    """Returns zlib-ng, which decompresses twice as fast as zlib. It is not used to compress, because only zlib's output
+    equals Java's.
+    """
+    from zlib_ng import zlib_ng
+
+    return zlib_ng
+
+
 def _decompress_gzip(data: Buffer, max_bytes: int) -> bytes:
+    zlib_ng = _import_zlib_ng()
     output: list[bytes] = []
     room = max_bytes
     rest: Buffer = data
     for _ in range(_GZIP_MEMBERS_MAX):
-        member = zlib.decompressobj(31)
+        member = zlib_ng.decompressobj(31)
         try:
             piece = member.decompress(rest, room + 1)
-        except zlib.error as error:
+        except zlib_ng.error as error:
             raise DecodeError(f"malformed gzip data: {error}") from None
         room -= len(piece)
         if room < 0:

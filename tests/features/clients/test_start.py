@@ -30,7 +30,7 @@ def test_the_first_request_after_the_ready_line_is_answered(tmp_path: Path) -> N
 
 # Modules that cost start time and memory, and are imported only by nodes that use them.
 LOADED_ON_DEMAND = {
-    *("cramjam", "lz4", "zstandard"),  # codecs
+    *("cramjam", "lz4", "zlib_ng", "zstandard"),  # codecs
     *("cryptography", "credentials.contexts", "credentials.login", "broker.network.tls"),
     *("prometheus_client", "kazoo"),
     *("difflib", "encodings.idna"),

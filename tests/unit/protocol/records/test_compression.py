@@ -135,6 +135,20 @@ class TestGzip:
         with pytest.raises(DecodeError):
             decompress(GZIP, zlib.compress(b"hello"))
 
+    def test_damaged_data_is_accepted_only_if_zlib_accepts_it(self) -> None:
+        """Java's consumers decompress with zlib."""
+        packed = gzip.compress(TEXT[:600])
+        for bit in range(8 * len(packed)):
+            damaged = bytearray(packed)
+            damaged[bit // 8] ^= 1 << bit % 8
+            try:
+                expected = zlib.decompress(damaged, wbits=31)
+            except zlib.error:
+                with pytest.raises(DecodeError):
+                    decompress(GZIP, damaged)
+            else:
+                assert decompress(GZIP, damaged) == expected
+
 
 class TestSnappy:
     HEADER = b"\x82SNAPPY\0" + struct.pack(">ii", 1, 1)
