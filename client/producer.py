@@ -23,6 +23,7 @@ from protocol.errors import ErrorCode
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import RecordsBuilder
+from protocol.records.compression import CompressionType
 from protocol.records.record import Header, increment_sequence
 
 BATCH_BYTES: Final = 256 << 10
@@ -87,9 +88,11 @@ class NoSuchPartitionError(ClientError):
 
 
 class _Batch:
-    def __init__(self, indexes: list[int]) -> None:
+    def __init__(self, indexes: list[int], *, is_oversized: bool = False) -> None:
         self.indexes = indexes
         """The indexes of the batch's records in the caller's list."""
+        self.is_oversized = is_oversized
+        """Whether the broker has rejected its only record as too large."""
         self.data: bytes | None = None
         """The encoded batch, which the first attempt builds and all retries send unchanged."""
         self.producer_id = -1
@@ -127,7 +130,11 @@ class PendingWrite(NamedTuple):
 
 
 class Producer:
-    def __init__(self, compression: int = 0, clock: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, compression: int = 0, clock: Callable[[], float] = time.time, *, compresses_oversized: bool = False
+    ) -> None:
+        """With `compresses_oversized`, a record that is too large is retried with gzip, which all consumers read."""
+        self._compresses_oversized = compresses_oversized
         self._compression = compression
         self._clock = clock
         self._identity: tuple[int, int] | None = None
@@ -298,7 +305,7 @@ class Producer:
             assert self._identity is not None
             batch.producer_id, epoch = self._identity
             builder = RecordsBuilder(
-                compression=self._compression,
+                compression=CompressionType.GZIP if batch.is_oversized else self._compression,
                 producer_id=batch.producer_id,
                 producer_epoch=epoch,
                 base_sequence=self._sequences.get((call.topic, partition), 0),
@@ -328,6 +335,8 @@ class Producer:
         if code in _TOO_LARGE and (half := len(batch.indexes) // 2):
             halves = [_Batch(batch.indexes[half:]), _Batch(batch.indexes[:half])]
             call.waiting.setdefault(partition, deque()).extendleft(halves)
+        elif code in _TOO_LARGE and self._compresses_oversized and not batch.is_oversized:
+            call.waiting.setdefault(partition, deque()).appendleft(_Batch(batch.indexes, is_oversized=True))
         else:
             call.outcomes |= dict.fromkeys(batch.indexes, error)
         if code == ErrorCode.UNKNOWN_SERVER_ERROR:

@@ -126,7 +126,7 @@ class ReplayProgress:
         self._only_shared: list[TopicPartition] = []
         """The partitions for which the shared topic has progress that the own topic lacks."""
 
-        self._refusal = self._load_if_allowed(self._own_topic)
+        self._refusal = None if self._load_if_allowed(self._own_topic) else self._build_denial()
         """Why the own progress topic cannot be read. It must then not be overwritten either."""
         has_read_shared = bool(group) and self._load_shared()
         if self._refusal is not None and not has_read_shared:
@@ -155,13 +155,22 @@ class ReplayProgress:
             key = b":".join((self._topic_id, place, self._group))
             progress = _Progress(ranges, self._newest_ms[partition], self._epochs[partition])
             records.append(NewRecord(key, msgspec.json.encode(progress), partition=0))
-        self._write(records)
+        try:
+            self._write(records)
+        except RefusedError as error:
+            if error.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+                raise self._build_denial() from error
+            raise
 
     def copy_shared(self) -> None:
         """Copies progress from the topic that all groups share, which an application may not read, to the own topic."""
         if self._refusal is None:
             for partition in self._only_shared:
                 self.save(partition, [start for start, _ in self.done[partition].ranges])
+
+    def _build_denial(self) -> RefusedError:
+        """Returns an error that names all permissions on the progress topic, so that one command can grant them."""
+        return RefusedError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, operation="create,read,write", topic=self._own_topic)
 
     def _note(self, partition: TopicPartition, timestamp_ms: int, epoch: int) -> None:
         self._newest_ms[partition] = max(self._newest_ms[partition], timestamp_ms)
@@ -178,24 +187,25 @@ class ReplayProgress:
     def _load_shared(self) -> bool:
         """Adds the progress from the shared topic. Returns whether the user may read it."""
         own = {partition: list(done.ranges) for partition, done in self.done.items()}
-        refusal = self._load_if_allowed(REPLAYS_TOPIC)
+        is_allowed = self._load_if_allowed(REPLAYS_TOPIC)
         self._only_shared = [partition for partition, done in self.done.items() if done.ranges != own[partition]]
-        return refusal is None
+        return is_allowed
 
-    def _load_if_allowed(self, topic: str) -> RefusedError | None:
+    def _load_if_allowed(self, topic: str) -> bool:
+        """Adds the progress that a topic stores. Returns whether the user may read it."""
         try:
             stored = self._read_latest(topic)
         except RefusedError as error:
             if error.code != ErrorCode.TOPIC_AUTHORIZATION_FAILED:
                 raise
-            return error
+            return False
         for (partition, _), record in sorted(stored.items()):
             try:
                 progress = msgspec.json.decode(record.value or b"{}", type=_Progress)
             except msgspec.DecodeError as error:
                 raise ClientError(f"Offset {record.offset} of {topic} is invalid: {error}") from error
             self._add_stored(partition, progress)
-        return None
+        return True
 
     def _read_latest(self, topic: str) -> dict[tuple[TopicPartition, bytes], Record]:
         """Returns the last record of each key of this dead letter topic, by partition and block."""

@@ -95,7 +95,7 @@ class BaseReplay[L: Letter](ABC):
         self._client = log.client
         self._times = times
         self._is_dry_run = is_dry_run
-        self._producer = Producer()
+        self._producer = Producer(compresses_oversized=True)
         self._has_saved = False
         self._topics: dict[str, dict[TopicPartition, range]] = {}
         self._sent: OrderedDict[Hashable, None] = OrderedDict()

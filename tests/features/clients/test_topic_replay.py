@@ -19,6 +19,7 @@ from client.partitioners import PARTITIONERS
 from client.producer import NewRecord, Producer
 from commands.client import topic_replay
 from protocol.ids import TopicPartition
+from protocol.records.compression import CompressionType
 from tests.support.dead_letters import TIMEOUT, spring_headers, streams_headers
 from tests.support.kafka_commands import Commands
 from tests.support.node import running_node
@@ -75,6 +76,17 @@ def node(tmp_path_factory):
 def shop(node, unique):
     with Client(parse_addresses(node.bootstrap)) as client:
         yield Shop(node.bootstrap, client, unique("orders"))
+
+
+def test_a_record_that_fits_only_when_compressed_is_replayed_in_its_order(shop):
+    values = [b"before", b'{"a":"bcdef"},' * 110_000, b"after"]
+    letters = [
+        NewRecord(b"key", value, 0, streams_headers(shop.topic, 1, offset, TIMEOUT))
+        for offset, value in enumerate(values)
+    ]
+    Producer(CompressionType.ZSTD).write(shop.client, shop.dlt, letters)
+    assert shop.replay().code == 0
+    assert [record.value for _, record in shop.read()] == values
 
 
 def test_the_original_is_preferred_only_if_its_key_and_time_match(shop):

@@ -182,6 +182,21 @@ def test_application_replays_the_dead_letter_topic_of_its_framework(node, letter
     assert node.read_values("store.orders", *as_store).count(f"from {letters}") == 1
 
 
+def test_a_refused_replay_prints_the_one_acl_that_it_needs(node):
+    node.run("client", "depot")
+    as_depot = [each.replace("shop", "depot") for each in AS_SHOP]
+    node.run("topic", "create", "depot.orders", "orders.DLT")
+    node.run("produce", "orders.DLT", "letter")
+    node.run("acl", "allow", "User:depot", "read", "topic", "orders.DLT")
+    replay = ("topic", "replay", "orders.DLT", "--to", "depot.orders", "-y", *as_depot)
+    needed = "create,read,write topic orders.DLT-e0a0872e-barnabas-replays"
+    assert f"acl allow User:NAME {needed}`" in node.refuse(*replay)
+    node.run("acl", "allow", "User:depot", *needed.replace("create,read,write", "read").split())
+    assert f"acl allow User:NAME {needed}`" in node.refuse(*replay)
+    node.run("acl", "allow", "User:depot", *needed.split())
+    assert [each["result"] for each in node.rows(*replay)] == ["sent"]
+
+
 def test_metrics_port_refuses_the_names_of_web_sites(node):
     hosts = {"localhost:19404": 200, "[::1]": 200, "127.0.0.1": 200, "site.example": 421}
     assert {each: request(node.port + 5, "/healthz", {"host": each}).status for each in hosts} == hosts
