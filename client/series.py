@@ -46,4 +46,4 @@ def ask_activity(client: Client, broker: Address, topics: Collection[str], resol
     if not replies:
         return None
     merged = {name: activity for reply in replies for name, activity in reply.topics.items()}
-    return msgspec.structs.replace(replies[-1], topics=merged)
+    return msgspec.structs.replace(replies[-1], topics=merged, is_loading=any(each.is_loading for each in replies))

@@ -40,6 +40,9 @@ class DisposableFile:
         """
         self._compact_size = 0
 
+    def exists(self) -> bool:
+        return self._files.exists(self.path)
+
     def read_batches(self) -> Iterator[list[bytes]]:
         """Yields the file's encoded entries, several at a time. If the file is damaged, it yields the readable entries
         and then raises OSError or ValueError.

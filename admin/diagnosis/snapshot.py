@@ -402,8 +402,9 @@ class UnreadDeadLetters(Struct):
 
     topic: str
     records: int
-    """The records that it has received within a day."""
-    is_lower_bound: bool = False
+    """The records that it has received within a day, including transaction markers and aborted records."""
+    is_partial: bool = False
+    """Whether some records may not have been counted."""
     may_hide_groups: bool = False
     """Whether the login may lack the permission to see a group that reads it."""
 

@@ -19,7 +19,8 @@ def read_activity(
 ) -> Generator[None, None, ActivityReply]:
     """Returns the activity of the `topics` in the time that the call's resolution and count cover, and since then."""
     minutes = min(call.count, POINTS_KEPT[call.resolution]) * call.resolution
-    found = {name: TopicActivity() for name in topics}
+    is_loading = history.is_loading and history.has_earlier_file
+    found = {name: TopicActivity(is_partial=is_loading) for name in topics}
     ids = {name: hash_name(name) for name in topics}
     packed_ids = None
     for period in _list_periods(history, minutes):
@@ -41,7 +42,7 @@ def read_activity(
         _add(activity, values.records_written, values.bytes_read, now_ms)
     catalog = history.catalog
     since_ms = max(now_ms - minutes * history.interval_ms, catalog.intact_since_ms, *catalog.starts_ms[:1])
-    return ActivityReply(now_ms=now_ms, since_ms=since_ms, topics=found)
+    return ActivityReply(now_ms=now_ms, since_ms=since_ms, topics=found, is_loading=is_loading)
 
 
 def _list_periods(history: SeriesHistory, minutes: int) -> Iterator[PeriodValues]:

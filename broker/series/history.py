@@ -105,6 +105,8 @@ class SeriesHistory:
         self.open_minute = 0
         """The number of the minute that is being counted now. The next sample completes that minute."""
         self.is_loading = False
+        self.has_earlier_file = False
+        """Whether the series file existed at the start. If not, loading adds nothing."""
         self.read_unsampled: Callable[[str], TopicValues] = lambda topic: TopicValues(0, 0, 0, 0)
         """Returns a topic's traffic since the last sample, once a recorder has started."""
         self._rings: dict[int, dict[int, PeriodValues]] = {each: {} for each in POINTS_KEPT}

@@ -38,9 +38,9 @@ tests:
           - exp_labels: {severity: warning, job: barnabas, topic: orders.DLT}
             exp_annotations:
               summary: "Nobody reads a dead letter topic"
-              description: "orders.DLT has received about 55 records within a day, and no running group reads it."
+              description: "orders.DLT has received up to 55 records within a day, and no running group reads it."
           - exp_labels: {severity: warning, job: barnabas, topic: new-dlq}
             exp_annotations:
               summary: "Nobody reads a dead letter topic"
-              description: "new-dlq has received about 1 records within a day, and no running group reads it."
+              description: "new-dlq has received up to 1 records within a day, and no running group reads it."
       - {eval_time: 49h30m, alertname: DeadLettersUnread}

@@ -126,7 +126,7 @@ class TopicActivity(msgspec.Struct, kw_only=True, omit_defaults=True):
     last_written_ms: int | None = None
     last_read_ms: int | None = None
     is_partial: bool = False
-    """Whether some of its traffic may be hidden in the total of the topics without their own series."""
+    """Whether some of its traffic may be missing: not loaded yet, or in the total of the topics without a series."""
 
 
 class ActivityReply(msgspec.Struct, kw_only=True):
@@ -135,6 +135,8 @@ class ActivityReply(msgspec.Struct, kw_only=True):
     """The time from which the reply is complete: the start of the requested range, or of the broker's history."""
     topics: dict[str, TopicActivity]
     """The requested topics that the caller may describe."""
+    is_loading: bool = False
+    """Whether the broker is still reading the history from before its start."""
 
 
 class SeriesReply(msgspec.Struct, kw_only=True):

@@ -41,12 +41,14 @@ def select_stalled(times: Mapping[str, TimeLag], unread: Mapping[str, bool]) -> 
         if time is None or time.waited is None:
             return False
         stalled_s = min(time.waited.seconds, time.moved.seconds)
-        if stalled_s < STALLED_S and time.progress is not Progress.STUCK:
+        is_stuck = time.progress is Progress.STUCK
+        if stalled_s < STALLED_S and not is_stuck:
             return False
         # The last commits of a group that has stopped are not simultaneous, so a slightly later one proves nothing.
         have_others_moved = last_move_s is not None and last_move_s < stalled_s / 2
-        are_others_done = len(unread) == 1 and unread[name]
-        return have_others_moved or are_others_done
+        # Without a commit elsewhere, a shorter wait may be the group's commit interval: 60 s in Kafka Connect.
+        is_stuck_alone = is_stuck and len(unread) == 1 and unread[name]
+        return have_others_moved or is_stuck_alone
 
     return list(filter(is_stalled, unread))
 

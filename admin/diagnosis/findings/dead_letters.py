@@ -24,7 +24,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         queues = sorted(group for group, topic in snapshot.dead_letter_topics.items() if topic == each.topic)
         if queues and reported.issuperset(queues):
             continue
-        count = f"{'at least ' if each.is_lower_bound else ''}{pluralize(each.records, 'record')}"
+        count = f"{'about' if each.is_partial else 'up to'} {pluralize(each.records, 'record')}"
         groups = "no running group that this login may see" if each.may_hide_groups else "no running group"
         yield Finding(
             kinds.DEAD_LETTERS_UNREAD,
@@ -43,6 +43,6 @@ def _advise(snapshot: Snapshot, topic: str, queues: list[str]) -> Advice:
         replay = suggest_command(snapshot, "topic", "replay", names=[topic])
     return join_steps(
         advise("check why they failed", suggest_command(snapshot, "consume", "-o", "-5", "-e", names=[topic])),
-        advise("Once the application is repaired, send them back", replay),
+        advise("Once the application is repaired, send back any that have not been replayed yet", replay),
         f"This note ends a day after the last record. To hide it, give doctor --ignore {TOPIC_PREFIX}{topic}",
     )

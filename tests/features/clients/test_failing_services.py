@@ -60,12 +60,28 @@ def test_doctor_notes_dead_letters_until_a_running_group_reads_them(node, run):
     run.text("topic create recreated-dlt")
     run.text("group seek stopped -t orders.DLT --to start -y")
     text = (
-        "the dead letter topic orders.DLT has received 55 records in the last 24 hours, and no running group reads it"
+        "the dead letter topic orders.DLT has received up to 55 records in the last 24 hours, and no running group "
+        "reads it"
     )
     assert find_notes() == [("note", text)]
     assert find_notes("--ignore topic:orders.*") == []
     with subscribe(node, "orders.DLT", "handler"):
         assert find_notes() == []
+
+
+def test_a_group_without_members_reads_dead_letters_if_it_is_at_the_end_or_moves(node, run):
+    def is_noted():
+        return "topic assigned-dlt has received" in run.run("doctor --json").out
+
+    run.text("topic create assigned-dlt")
+    write(node, "assigned-dlt", 1)
+    assert "any that have not been replayed yet" in run.run("doctor --json").out and is_noted()
+    run.text("group seek assigner -t assigned-dlt --to end -y")
+    assert not is_noted()
+    write(node, "assigned-dlt", 2)
+    wait_until(lambda: run.rows("explain group assigner")[0].get("time"))  # The coordinator has sampled the group.
+    run.text("group seek assigner -t assigned-dlt --by 1 -y")
+    wait_until(lambda: not is_noted())
 
 
 def test_a_dead_letter_topic_that_cannot_work_is_refused_with_its_remedy(run):

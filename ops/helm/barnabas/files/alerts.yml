@@ -332,7 +332,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Nobody reads a dead letter topic"
-          description: "{{ $labels.topic }} has received about {{ $value }} records within a day, and no running group reads it."
+          description: "{{ $labels.topic }} has received up to {{ $value }} records within a day, and no running group reads it."
       - alert: NoMessageForTooLong
         # The topic must have existed ten minutes ago. Offsets are compared across nodes, because leaders move.
         expr: >-

@@ -1,15 +1,20 @@
 """When dead letters are reported, and when a partition counts as stalled."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from admin.diagnosis.explain.stalled_partitions import StalledPartition, describe, select_stalled
 from admin.diagnosis.finding import Severity
 from admin.diagnosis.findings import dead_letters, findings
 from admin.diagnosis.snapshot import UnreadDeadLetters
+from admin.diagnosis.unread_dead_letters import collect_unread_dead_letters
 from admin.watch.checks import evaluate_snapshot
+from admin.watch.tracker import _is_hidden, _Problem
 from config.dead_letters import is_named_for_dead_letters
 from protocol.extensions.group_lag import Age, Progress, TimeLag
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
+from protocol.extensions.series_call import ActivityReply, TopicActivity
 from tests.unit.admin.diagnosis.healthy import healthy
 
 
@@ -41,7 +46,7 @@ def test_a_queue_whose_failures_are_reported_gets_no_second_finding(failing, is_
     ("first", "second", "is_owned", "stalled"),
     [
         pytest.param((300, 300), (2, 2), True, ["t-0"], id="the other moves"),
-        pytest.param((300, 300), (0, 300), True, ["t-0"], id="the other is done"),
+        pytest.param((300, 300), (0, 300), True, [], id="the other has nothing to read"),
         pytest.param((300, 300), (290, 290), True, [], id="all stand"),
         pytest.param((300, 300), (0, 290), False, [], id="the group has stopped"),
         pytest.param((28, 28), (1, 1), True, [], id="between two commits"),
@@ -53,6 +58,22 @@ def test_a_partition_is_stalled_only_if_the_group_works_elsewhere(first, second,
     ages = {"t-0": first, "t-1": second}
     times = {name: TimeLag(Progress.UNKNOWN, Age(waited_s), Age(moved_s)) for name, (waited_s, moved_s) in ages.items()}
     assert select_stalled(times, {name: is_owned for name in ages if ages[name][0]}) == stalled
+
+
+@pytest.mark.parametrize(("progress", "stalled"), [(Progress.FALLING_BEHIND, []), (Progress.STUCK, ["t-0"])])
+def test_a_single_partition_is_stalled_only_once_it_is_stuck(progress, stalled):
+    assert select_stalled({"t-0": TimeLag(progress, Age(85), Age(85))}, {"t-0": True}) == stalled
+
+
+def test_the_watcher_keeps_the_note_while_the_time_series_are_loading():
+    before, loading = healthy(), healthy()
+    before.unread_dead_letters = [UnreadDeadLetters(topic="a-dlt", records=3)]
+    reply = ActivityReply(now_ms=0, since_ms=0, topics={"a-dlt": TopicActivity(is_partial=True)}, is_loading=True)
+    clients = SimpleNamespace(ask_each=lambda part, ask: {each.id: reply for each in loading.brokers})
+    collect_unread_dead_letters(clients, loading, "unread dead letters", ["a-dlt"])
+    assert any("still loading" in each.text for each in findings(loading))
+    noted = evaluate_snapshot(before, [])
+    assert _is_hidden(_Problem(noted.problems[0], noted.gaps), evaluate_snapshot(loading, []))
 
 
 def test_no_offset_is_guessed_for_a_login_that_may_not_read():

@@ -1,12 +1,14 @@
 """The sums of single topics, from the brokers' time series to the phrases of the commands."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
 from admin.topic_activity import combine_activity
 from protocol.extensions.series_call import MINUTES, QUARTERS, TOPICS_MAX
-from tests.unit.broker.series.test_history import DAY, start
+from tests.support.series_broker import SeriesCluster
+from tests.unit.broker.series.test_history import DAY, restart, start
 
 pytestmark = pytest.mark.virtual_time
 
@@ -44,6 +46,24 @@ async def test_what_a_broker_does_not_tell_is_unknown(tmp_path):
     )
     denied = read(cluster, "orders", may_describe=lambda resource, name: False)
     assert denied.describe() == "Last write: unknown. Last read: unknown."
+
+
+async def test_activity_is_unknown_while_the_history_is_loading(tmp_path):
+    cluster = await start(tmp_path)
+    cluster.write("orders", 1)
+    await asyncio.sleep(120)
+    cluster.brokers[1].executor = SimpleNamespace(run=lambda *_: asyncio.Future())
+    await restart(cluster.brokers[1])
+    await asyncio.sleep(30)
+    assert read(cluster, "orders").describe() == "Last write: unknown. Last read: unknown."
+    assert cluster.read(activity_of=("orders",)).replies[1].activity.is_loading
+
+
+async def test_a_new_broker_has_no_history_to_wait_for(tmp_path):
+    cluster = SeriesCluster(asyncio.get_running_loop(), tmp_path, 1)
+    cluster.create("orders", 1)
+    cluster.brokers[1].start()
+    assert cluster.brokers[1].history.is_loading and not read(cluster, "orders").is_partial
 
 
 async def test_one_dead_letter_is_seen_among_too_many_busy_topics(tmp_path):
