@@ -26,7 +26,7 @@ class ConnectColumns:
         self._shape, self._usage = shape, usage
         self._used_fields: dict[bytes, list[str]] = {}
         """The payload's fields that the query uses, by the text of the schema."""
-        self._taken = {*ENVELOPE_FIELDS, *META, *_find_own_names(usage)}
+        self._taken = {*ENVELOPE_FIELDS, *META, *_find_names_of_others(usage)}
         self._used_parts = {name for name in ENVELOPE_FIELDS if usage.uses([name])}
 
     def resolve(self, value: bytes) -> bytes | None:
@@ -61,13 +61,15 @@ class ConnectColumns:
         return self._used_fields[envelope.schema_json]
 
 
-def _find_own_names(usage: Usage) -> set[str]:
-    """Returns the aliases that the query computes without a column of the same name.
+def _find_names_of_others(usage: Usage) -> set[str]:
+    """Returns the names that may mean something else in a query which reads the stored form, and so get no column.
 
-    DuckDB prefers a column to an alias. With a column `status`, the condition in
-    `select lower(payload.status) as status ... where status = 'paid'` would no longer mean the alias.
+    DuckDB prefers a table's column to an alias, and to a column of an outer query. With a column `status`, the
+    condition in `select lower(payload.status) as status ... where status = 'paid'` would no longer mean the alias.
     """
-    names = set()
+    if usage.names.isdisjoint(("payload", "_value")):
+        return set()
+    names = set(usage.ambiguous)
     for alias, references in usage.aliases:
         outside_envelope = [path for path in references if ENVELOPE_FIELDS.isdisjoint(path)]
         if not any(alias in path for path in outside_envelope):

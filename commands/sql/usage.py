@@ -34,6 +34,8 @@ class Usage:
     """The columns and nested fields that the query uses, each as a path such as `customer.city`."""
     aliases: list[tuple[str, list[list[str]]]] = field(default_factory=list)
     """Each name that the query gives to an expression, with the column references in that expression."""
+    ambiguous: set[str] = field(default_factory=set)
+    """The names that begin a column reference in a query of several tables, and so may belong to any of them."""
 
     def uses(self, path: Sequence[str]) -> bool:
         """Whether the query's result may depend on the field at `path`, such as `("customer", "city")`."""
@@ -90,12 +92,15 @@ def _step(accesses: set[Access]) -> set[Access]:
 def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
     usage = Usage(accesses=Lineage(nodes).find_all())
     whole_rows = {(each["alias"] or each["table_name"]).lower() for each in tables}
+    table_names = {each["table_name"].lower() for each in tables}
     for each in nodes:
         for *prefixes, last in find_references(each):
             usage.spellings.update(prefixes, [last])
             usage.prefixes.update(map(str.lower, prefixes))
             usage.steps.update(pairwise(map(str.lower, (*prefixes, last))))
             usage.whole.add(last.lower())
+            if len(table_names) > 1:
+                usage.ambiguous.add((prefixes or [last])[0].lower())
         if "class" in each and each.get("alias"):
             usage.aliases.append((each["alias"].lower(), _list_references(each)))
         usage.has_all |= bool(

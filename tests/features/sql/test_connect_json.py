@@ -27,6 +27,15 @@ def test_a_converted_column_does_not_take_the_place_of_an_alias(sql):
         [True, 2],
     ]
     assert sql.rows("select sum(price)::text as price from connect_aliases") == [["59.97"]]
+    assert sql.rows("select count(*) as id, sum(id) from connect_aliases") == [[3, 600]]
+
+
+def test_a_converted_column_does_not_take_the_place_of_another_tables(sql):
+    sql.fill("connect_orders", [envelope(ROW, PAYLOAD)])
+    sql.fill("connect_users", [b'{"id": 7}', b'{"id": 8}'])
+    assert sql.rows("select id from connect_users where exists (from connect_orders where payload.id = id)") == [[7]]
+    join = "connect_orders o join connect_users u on payload.id = u.id"
+    assert sql.rows(f"select id, o.price::text from {join}") == [[7, "19.99"]]
 
 
 def test_a_debezium_change_has_typed_rows(sql):
