@@ -40,7 +40,7 @@ class DisposableFile:
         """
         self._compact_size = 0
 
-    def exists(self) -> bool:
+    def is_stored(self) -> bool:
         return self._files.exists(self.path)
 
     def read_batches(self) -> Iterator[list[bytes]]:

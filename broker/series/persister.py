@@ -39,7 +39,7 @@ class SeriesPersister:
         self._is_closed = False
         self._has_failed = False
         history.is_loading = True
-        history.has_earlier_file = file.exists()
+        history.has_earlier_file = file.is_stored()
 
     def load(self) -> None:
         self._read_next(self._file.read_batches(), SeriesHistory(self._history.interval_ms))

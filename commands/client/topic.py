@@ -174,8 +174,8 @@ def _run_describe(options: argparse.Namespace) -> int:
         rows = list(_topic_rows(client, describe_topics(client, _find_topics(client, options.names))))
     is_tiered = any("remote_bytes" in row for row in rows)
     facts, partitions = (_TIERED_FACTS, _TIERED_PARTITIONS) if is_tiered else (_FACTS, _PARTITIONS)
-    lists = {"settings": ENTRY_COLUMNS, "partitions": partitions}
-    show_details(rows, (*facts, *USAGE_COLUMNS), lists, output_format(options))
+    fields = (*facts, *USAGE_COLUMNS)
+    show_details(rows, fields, {"settings": ENTRY_COLUMNS, "partitions": partitions}, output_format(options))
     return OK
 
 

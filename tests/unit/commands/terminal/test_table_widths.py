@@ -101,6 +101,7 @@ OWN_VALUES = {
         "listener": "CLIENTS",
         "login": "SCRAM-SHA-512",
     },
+    "topic_replay": {"letter": "12:123456", "reason": "SocketTimeoutException", "origin": "original"},
     "topic_protect": {"stored": "cleanup.policy=delete, retention.bytes=-1, retention.ms=604800000"},
     "user": {"connections": "12 from 10.128.14.201, 10.128.14.202 and 3 more"},
     "txn": {"id": "invoice-writer-6f1c2a9e-7b44-4c1d-9a55-0e8d3b7f21c4-1", "state": "CompleteCommit"},
