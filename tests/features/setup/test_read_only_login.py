@@ -22,12 +22,18 @@ AS_BOB = ("--command-config", "bob/java.properties")
 SCHEMA = {"type": "record", "name": "Order", "fields": [{"name": "item", "type": "string"}]}
 STATE = (
     "topic list",
-    "topic describe shop.orders",
     "group export shop.billing",
     "schema list",
     "acl list",
     "cluster audit --all",
 )
+
+
+def read_state(node):
+    """The topic's description also has the time of its last read, which changes."""
+    (topic,) = node.rows("topic", "describe", "shop.orders")
+    outputs = [node.run(*each.split()).stdout for each in STATE]
+    return [topic["id"], topic["settings"], topic["partitions"], *outputs]
 
 
 def follow_manual(node, number):
@@ -73,7 +79,9 @@ def test_it_reads_with_the_manuals_python_program(node):
     done = subprocess.run(
         [sys.executable, "-c", until_first_record], cwd=node.folder.parent, capture_output=True, text=True
     )
-    assert "book" in done.stdout and (done.returncode, done.stderr) == (0, "")
+    # Ending the program so early can interrupt the login at the group's coordinator.
+    errors = [line for line in done.stderr.splitlines() if "Local: Broker transport failure" not in line]
+    assert "book" in done.stdout and (done.returncode, errors) == (0, [])
 
 
 def test_it_sees_no_size_instead_of_a_wrong_one(node):
@@ -114,7 +122,7 @@ def test_its_console_has_no_action_and_no_other_topic(node):
 
 
 def test_it_changes_nothing_and_reads_no_other_topic(node):
-    before = [node.run(*each.split()).stdout for each in STATE]
+    before = read_state(node)
     for line in (
         "produce shop.orders --force x",
         "produce shop.new x",
@@ -157,7 +165,7 @@ def test_it_changes_nothing_and_reads_no_other_topic(node):
     partitions = json.dumps({"partitions": [{"topic": "hr.salaries", "partition": 0}]})
     call(node, node.rest_port, "POST", f"{instance}/assignments", partitions, json_v2)
     assert call(node, node.rest_port, "GET", f"{instance}/records").status == 403
-    assert [node.run(*each.split()).stdout for each in STATE] == before
+    assert read_state(node) == before
 
 
 def test_a_name_whose_acls_allow_changes_is_refused(node):
