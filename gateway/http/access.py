@@ -1,7 +1,7 @@
-"""Protects the console with an access key, which is a secret that every visitor must present.
+"""Protects the console with an access key, which is a secret that every user must present.
 
 The gateway may have its own Kafka credentials, or accept connections from other machines. In either case, an
-unprotected console could give visitors access to Kafka that they do not otherwise have.
+unprotected console could give users access to Kafka that they do not otherwise have.
 
 The key is part of the URL that is printed at startup. On the first visit, the browser gets a cookie, and no longer
 needs the key in the URL.
