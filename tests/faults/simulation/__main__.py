@@ -1,7 +1,8 @@
 """`python -m tests.faults.simulation SEED ...` runs these seeds, and prints the result and the trace hash of each.
 
 -v prints events as they happen, and --logs adds the nodes' logs. --fixed runs the fixed set and the planted bugs, each
-of which must be caught. --random then runs random seeds for the given number of seconds.
+of which must be caught. --random then runs random seeds for the given number of seconds. Both run in --jobs processes,
+and print only results.
 
 `--seeds A..B --jobs N --report FILE` runs a whole range in N processes (`batch.py`). Repeating the command resumes an
 interrupted run, and prints the summary once no seed is missing.
@@ -11,16 +12,17 @@ from __future__ import annotations
 
 import argparse
 import logging
+import os
 import random
 import signal
 import sys
 import time
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 
-from tests.faults.simulation.batch import run_batch, seed_range
-from tests.faults.simulation.power_world import new_world
-from tests.faults.simulation.seeds import CAUGHT_BY, FIXED, REGRESSIONS, catch
+from tests.faults.simulation.batch import run_batch, run_in_workers, seed_range
+from tests.faults.simulation.seeds import CAUGHT_BY, FIXED, REGRESSIONS, name_if_uncaught, run_seed
 from tests.faults.simulation.world import Result
 
 
@@ -32,7 +34,7 @@ def main() -> int:
     parser.add_argument("--random", type=float, default=0.0, metavar="SECONDS")
     parser.add_argument("--fixed", action="store_true")
     parser.add_argument("--seeds", dest="range", type=seed_range, metavar="A..B")
-    parser.add_argument("--jobs", type=int, default=1)
+    parser.add_argument("--jobs", type=int, default=os.process_cpu_count())
     parser.add_argument("--report", type=Path, metavar="FILE")
     options = parser.parse_args()
     if options.range is not None:
@@ -45,28 +47,35 @@ def main() -> int:
     totals: Counter[str] = Counter()
     failed: list[int] = []
 
-    def run(seed: int) -> None:
-        began_s = time.process_time()
-        result = new_world(seed, log=_print if options.verbose else None).run()
-        _report(result, time.process_time() - began_s)
+    def record(result: Result, took_s: float) -> None:
+        _report(result, took_s)
         totals.update(result.counts)
         totals["seeds"] += 1
         totals["virtual seconds"] += int(result.virtual_s)
         if not result.is_good:
-            failed.append(seed)
+            failed.append(result.seed)
 
-    for seed in (*options.seeds, *((*FIXED, *REGRESSIONS) if options.fixed else ())):
-        run(seed)
-    uncaught = [name for name in CAUGHT_BY if options.fixed and catch(name) is None]
-    deadline_s = time.monotonic() + options.random
-    while time.monotonic() < deadline_s:
-        run(random.randrange(1 << 31))
+    for seed in options.seeds:
+        record(*run_seed(seed, _print if options.verbose else None))
+    uncaught = []
+    if options.fixed:
+        for outcome in run_in_workers(run_seed, (*FIXED, *REGRESSIONS), options.jobs):
+            record(*outcome)
+        uncaught = [name for name in run_in_workers(name_if_uncaught, CAUGHT_BY, options.jobs) if name]
+    for outcome in run_in_workers(run_seed, _draw_seeds(options.random), options.jobs):
+        record(*outcome)
     _print(", ".join(f"{count} {name}" for name, count in totals.most_common()))
     if failed:
         _print(f"failed: {' '.join(map(str, failed))}")
     if uncaught:
         _print(f"planted, and not caught: {' '.join(uncaught)}")
     return 1 if failed or uncaught else 0
+
+
+def _draw_seeds(duration_s: float) -> Iterator[int]:
+    deadline_s = time.monotonic() + duration_s
+    while time.monotonic() < deadline_s:
+        yield random.randrange(1 << 31)
 
 
 def _report(result: Result, took_s: float) -> None:

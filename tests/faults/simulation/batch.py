@@ -15,8 +15,9 @@ import sys
 import time
 import traceback
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,7 +25,8 @@ from tests.faults.simulation.faults import ALL
 from tests.faults.simulation.power_world import new_world
 from tests.faults.simulation.world import Result
 
-SEEDS_A_PROCESS: Final = 100
+SEEDS_A_PROCESS: Final = 50
+"""Nodes freeze their objects (`gc.freeze`), so a process keeps about 15 MB of each run."""
 COUNTED: Final = {
     "acknowledged": "acknowledged",
     "faults": "faults",
@@ -69,7 +71,7 @@ def run_batch(seeds: range, jobs: int, report: Path) -> bool:
     with report.open("a", encoding="utf-8") as file:
         if report.stat().st_size and not report.read_bytes().endswith(b"\n"):
             file.write("\n")
-        for line, events in _run_all(missing, jobs, _commit()):
+        for line, events in run_in_workers(partial(_run_one, commit=_commit()), missing, jobs):
             lines[line["seed"]] = line
             file.write(json.dumps(line) + "\n")
             file.flush()
@@ -109,12 +111,15 @@ def _keep_trace(report: Path, line: Line, events: list[str]) -> Path:
     return path
 
 
-def _run_all(seeds: list[int], jobs: int, commit: str) -> Iterator[tuple[Line, list[str]]]:
+def run_in_workers[Item, Outcome](
+    function: Callable[[Item], Outcome], items: Iterable[Item], jobs: int
+) -> Iterator[Outcome]:
+    """Yields the function's result for each item, in any order. Takes an item only shortly before it runs."""
     context = multiprocessing.get_context("spawn")
     with ProcessPoolExecutor(jobs, context, _prepare, max_tasks_per_child=SEEDS_A_PROCESS) as pool:
-        waiting: set[Future[tuple[Line, list[str]]]] = set()
-        for seed in seeds:
-            waiting.add(pool.submit(_run_one, seed, commit))
+        waiting: set[Future[Outcome]] = set()
+        for item in items:
+            waiting.add(pool.submit(function, item))
             if len(waiting) > jobs:
                 done, waiting = wait(waiting, return_when=FIRST_COMPLETED)
                 yield from (each.result() for each in done)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import random
+import time
+from collections.abc import Callable
 from typing import Final
 
 from tests.faults.simulation.plan import (
@@ -30,6 +32,7 @@ from tests.faults.simulation.plan import (
     draw_plan,
 )
 from tests.faults.simulation.planted import PLANTED
+from tests.faults.simulation.power_world import new_world
 from tests.faults.simulation.world import Result, World
 
 SHORT: Final = (
@@ -175,6 +178,13 @@ CAUGHT_BY: Final = {
 SEARCHED: Final = tuple(range(1, 49))
 
 
+def run_seed(seed: int, log: Callable[[str], None] | None = None) -> tuple[Result, float]:
+    """Returns the result, and the run's CPU time in seconds."""
+    began_s = time.process_time()
+    result = new_world(seed, log=log).run()
+    return result, time.process_time() - began_s
+
+
 def run_planted(name: str, seed: int) -> Result:
     bug = PLANTED[name]
     plan = bug.plan(draw_plan(random.Random(seed)))
@@ -189,3 +199,7 @@ def catch(name: str) -> Result | None:
         if not result.is_good:
             return result
     return None
+
+
+def name_if_uncaught(name: str) -> str | None:
+    return name if catch(name) is None else None
