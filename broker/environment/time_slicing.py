@@ -130,14 +130,17 @@ def start_in_slices[T](steps: Generator[None, None, T], clock: Clock) -> T | Cor
 
 async def finish_in_slices(steps: Generator[None, None, Any], clock: Clock) -> Any:
     """Runs the rest of a generator in time slices, and returns its result. A result that is a coroutine is awaited."""
-    slicer = TimeSlicer(clock)
+    end_s = slice_end_s(clock)
     while True:
         try:
             next(steps)
         except StopIteration as end:
             result = end.value
             break
-        await slicer.pause()
+        # `TimeSlicer.pause` would create a coroutine for each step, and a write has three steps for each partition.
+        if clock.monotonic() >= end_s:
+            await asyncio.sleep(0)
+            end_s = slice_end_s(clock)
     return await result if asyncio.iscoroutine(result) else result
 
 
