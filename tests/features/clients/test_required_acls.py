@@ -11,6 +11,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 
 from broker.api.api import ListenerKind, served_on
 from config.authorizer import STANDARD
@@ -109,9 +110,9 @@ def test_offsets_of_replicas_and_topic_ids_are_hidden_without_their_acls(tmp_pat
     topic, cluster = Grant(Operation.DESCRIBE, ResourceType.TOPIC), Grant(Operation.DESCRIBE, ResourceType.CLUSTER)
     consumer, follower, debugger = -1, 2, -2
     served = {
-        (topic, Grant(Operation.READ, ResourceType.GROUP)): [consumer],
+        (topic, Grant(Operation.READ, ResourceType.GROUP)): [consumer, follower],
         (cluster,): [],
-        (topic, cluster): [consumer, debugger],
+        (topic, cluster): [consumer, follower, debugger],
         (Grant(Operation.CLUSTER_ACTION, ResourceType.CLUSTER),): [follower, debugger],
     }
     with running_node(tmp_path / "node", PROPERTIES | SETTINGS) as node:
@@ -136,3 +137,24 @@ def test_offsets_of_replicas_and_topic_ids_are_hidden_without_their_acls(tmp_pat
         guest.close()
         assert result["partitions"][0]["error_code"] == ErrorCode.TOPIC_AUTHORIZATION_FAILED
         assert result["topic_id"] == ZERO_UUID
+
+
+def test_a_monitor_that_sends_a_brokers_id_gets_only_committed_offsets(tmp_path: Path) -> None:
+    with running_node(tmp_path / "node", PROPERTIES | SETTINGS) as node:
+        warm_up(node.port)
+        admin = Client(node.port, "acls")
+        name, _ = admin.create("t")
+        grant(admin, of_administrator())
+        grant(admin, [acl("127.1.0.1", Grant(Operation.DESCRIBE, ResourceType.TOPIC))])
+        producer = Producer({"bootstrap.servers": node.bootstrap, "transactional.id": "open"})
+        producer.init_transactions()
+        producer.begin_transaction()
+        producer.produce(name, b"uncommitted", partition=0)
+        producer.flush()
+        monitor = HostClient(node.port, "127.1.0.1")
+        topics = [{"name": name, "partitions": [{"partition_index": 0, "timestamp": -1}]}]
+        for client, offset in (monitor, 0), (admin, 1):
+            (result,) = client.quietly("ListOffsets", replica_id=1, isolation_level=1, topics=topics)["topics"]
+            assert result["partitions"][0]["offset"] == offset
+            client.close()
+        producer.abort_transaction()

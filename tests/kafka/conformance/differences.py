@@ -215,7 +215,7 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     _fixed_later(
         "ListOffsets",
-        "A request with a replica id needs [other ACLs](permissions.md) than a consumer's.",
+        "Without [a broker's ACL](permissions.md), a request with a replica id gets a consumer's offsets.",
         "Apache Kafka 4.4.0 shows uncommitted offsets to anybody who may describe the topic.",
     ),
     _fixed_later(
