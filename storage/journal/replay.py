@@ -5,7 +5,8 @@ point, and then runs again. It has two special cases, in which the journal's fil
 
 - A *stale* journal is not replayed, because its entries could overwrite newer records. The directory has been used
   without it, which a clean shutdown marker shows, or a run state that does not name it. A missing run state shows
-  nothing, because a node removes that file when a disk fails.
+  nothing, because a node removes that file when a disk fails. If a clean shutdown has synced all of the entries' bytes
+  in their segments, nothing can be lost, and the journal is deleted. Copying a node twice can leave such a one.
 - A *damaged* journal is replayed as far as possible. The run state is removed, so the cluster treats the logs like
   unsynced ones after a power failure. Entries that do not fit their segment count as damage too. That check protects
   the logs from a journal that is stale without any sign of it, as in a copy of a running node.
@@ -97,7 +98,17 @@ def read_journal(files: ReadableFiles, log_dir: str) -> PendingJournal | None:
                 journal.damage.append(f"{path} is shorter than it was")
             for entry in content.entries:
                 _add_entry(journal, log_dir, entry)
+    if was_stopped and all(_has_entries(files, path, entries) for path, entries in journal.entries.items()):
+        journal.entries.clear()
     return journal
+
+
+def _has_entries(files: ReadableFiles, path: str, entries: Iterable[Entry]) -> bool:
+    try:
+        file = files.open(path)
+    except FileNotFoundError:
+        return False
+    return all(read_range(file, len(run.data), run.position) == run.data for run in _join_entries(entries))
 
 
 def _read_file(files: ReadableFiles, path: str) -> bytes:

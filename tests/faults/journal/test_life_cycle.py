@@ -304,6 +304,24 @@ async def test_a_stale_journal_changes_no_segment(cluster, sign):
 
 
 @on_node()
+async def test_a_journal_from_before_a_clean_stop_is_no_damage(cluster):
+    """A copy of a running node has one, if it is completed after the stop without deleting files."""
+    await cluster.add_entries()
+    machine = cluster.nodes[1]
+    disk = machine.disk
+    copied = {path: disk.read_bytes(path) for path in disk.file_paths(FOLDER)}
+    await cluster.stop(machine)
+    disk.make_dirs(FOLDER)
+    for path, data in copied.items():
+        disk.write_bytes(path, data)
+    assert not damage_in(disk, [DATA])
+    await cluster.boot()
+    await cluster.until_healthy()
+    assert await cluster.read() == cluster.acknowledged
+    assert not cluster.kept_files()
+
+
+@on_node()
 async def test_a_journal_stays_stale_if_setting_it_aside_fails(cluster):
     await cluster.add_entries()
     await cluster.crash()
