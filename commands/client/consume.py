@@ -333,6 +333,7 @@ def _consume_queue(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         partitions = _partitions(client, selection)
         skipped = ensure_share_group(client, options.queue, partitions, options.offset or START)
+        skipped += _describe_offline(client, {each.topic for each in partitions})
     if options.until is None:
         warn(*skipped)
     else:
@@ -350,6 +351,11 @@ def _consume_queue(options: argparse.Namespace) -> int:
         reading = ShareReadLoop(client, queue, output.print_records, options.num)
         _read(reading, output)
     return _exit_code(reading, output, options, [])
+
+
+def _describe_offline(client: Client, topics: set[str]) -> list[str]:
+    offline = sorted(partition for partition, leader in leaders(client, topics).items() if leader is None)
+    return [f"No jobs come from {', '.join(map(str, offline))}, because there is no leader"] if offline else []
 
 
 def _partitions(client: Client, selection: Selection) -> list[TopicPartition]:

@@ -20,7 +20,7 @@ from client.client import Client
 from client.configs import DEFAULT, GROUP, Resource, describe_configs
 from client.errors import ClientError
 from client.groups import SHARE
-from client.offsets import offsets_at
+from client.offsets import list_offsets
 from client.range_reader import Missing, RangeReader, damage_error
 from client.reader import FetchConfig
 from commands.records.open_transactions import TransactionWait
@@ -119,10 +119,14 @@ class HeldRecords:
 
 
 def _find_blocked(client: Client, partitions: Collection[TopicPartition]) -> dict[TopicPartition, range]:
-    """Returns the offsets from the first open transaction to the end, for each partition that has one."""
-    ends = offsets_at(client, partitions, LATEST)
-    stable = offsets_at(client, partitions, LATEST, isolation=1)
-    return {each: range(stable[each], ends[each]) for each in partitions if stable[each] < ends[each]}
+    """Returns the offsets from the first open transaction to the end, for each partition that has one.
+
+    Partitions without a leader are left out, so that a worker still gets the jobs of the others.
+    """
+    wanted = dict.fromkeys(partitions, LATEST)
+    ends, stable = list_offsets(client, wanted), list_offsets(client, wanted, isolation=1)
+    held = {each: range(stable[each].offset, ends[each].offset) for each in stable if each in ends}
+    return {each: offsets for each, offsets in held.items() if offsets}
 
 
 def _read_own_level(client: Client, group: str) -> str | None:
