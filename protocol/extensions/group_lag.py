@@ -72,4 +72,6 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     """
     unmeasured: str | None = None
     """A partition in which several consecutive attempts to sample the group's lag have failed, if any."""
+    has_verdict: bool = False
+    """Unused. A node of 0.10.0 sends it, and `doctor` would report an unknown field during the upgrade."""
     partitions: dict[str, TimeLag] = {}

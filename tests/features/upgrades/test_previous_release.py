@@ -77,6 +77,7 @@ def test_commands(tmp_path, is_new):
             wait_until(lambda: run.rows("explain group shop")[0].get("rejected"))
             found = poll(lambda: run.run("doctor").out, lambda out: "member-rejected" in out and "group-stuck" in out)
             assert "not-looked-at" not in found
+            assert not is_new or "unknown-status" not in found
 
 
 def test_watcher(tmp_path, is_new):
