@@ -233,6 +233,23 @@ def test_a_start_time_filters_and_a_download_reads_past_the_end_time(served, mon
     assert download_values(link) == download_values("/topics/unsorted/download?until=2h") == ["early", "late"]
 
 
+def test_an_open_transaction_makes_a_download_incomplete_only_if_it_hides_a_match(served):
+    hour_ms, now_ms = 3_600_000, time.time_ns() // 1_000_000
+    with served.connect() as client:
+        create(client, NewTopic("running", 1))
+        write_record(client, TopicPartition("running", 0), Record(0, now_ms - 3 * hour_ms, None, b"old", []))
+        producer = Producer({"bootstrap.servers": served.bootstrap, "transactional.id": "running"})
+        producer.init_transactions()
+        producer.begin_transaction()
+        producer.produce("running", b"open")
+        producer.flush()
+        address = "/topics/running/download?until=2h&committed=1"
+        assert [json.loads(line)["value"] for line in ask(served.app, address).text.splitlines()] == ["old"]
+        write_record(client, TopicPartition("running", 0), Record(0, now_ms - 3 * hour_ms, None, b"late", []))
+        assert "An open transaction hides" in ask(served.app, address).text
+    producer.abort_transaction()
+
+
 def test_a_download_stops_at_its_end_time_if_the_broker_sets_the_timestamps(served, monkeypatch):
     def count_fetch(fetcher, number, offset):
         fetched.append(offset)
