@@ -71,6 +71,11 @@ class Schema(ABC):
         with translate_limit_errors(InvalidSchemaError):
             return self._normalized()
 
+    @property
+    def is_renumbered_by_normalizing(self) -> bool:
+        """Whether the indexes with which a value names its message would name another one in the normalized form."""
+        return False
+
     def formatted(self, format: str | None) -> str:
         """Returns the schema's text in the form that the registry's `format` parameter requests.
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import base64
 import re
 from functools import cached_property
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Self
 
 from schemas.errors import InvalidSchemaError
 from schemas.field_types import FieldType
 from schemas.protobuf import compatibility, well_known
-from schemas.protobuf.elements import File, inside
+from schemas.protobuf.elements import File, Scope, inside
 from schemas.protobuf.names import Declaration, Unit, VisibleNames
 from schemas.protobuf.parser import parse
 from schemas.protobuf.printer import print_file, print_type
@@ -69,6 +70,10 @@ class ProtobufSchema(Schema):
     def _normalized(self) -> str:
         return print_file(self._unit, "normalized")
 
+    @property
+    def is_renumbered_by_normalizing(self) -> bool:
+        return _has_message_after_map_entry(self._unit.file)
+
     def _formatted(self, format: str) -> str:
         if format == "serialized":
             from schemas.protobuf.files import serialize_descriptor
@@ -100,6 +105,12 @@ class ProtobufSchema(Schema):
 
     def _decode(self, data: bytes, avro_json: bool) -> Any:
         return self._codec.decode(data, json_names=avro_json)
+
+
+def _has_message_after_map_entry(scope: Scope) -> bool:
+    """Whether leaving out the entry types of maps, as normalizing does, changes the index of another message."""
+    has_one = any(first.is_map_entry() and not second.is_map_entry() for first, second in pairwise(scope.messages))
+    return has_one or any(map(_has_message_after_map_entry, scope.messages))
 
 
 def _file_of(text: str) -> File:

@@ -79,7 +79,9 @@ class Draft:
         )
         self.schema = state.parser.schema(raw, is_new)
         self.version = replace(raw, schema=self.schema.text)
-        self.may_be_stored_normalized = raw.language == "PROTOBUF" and not normalizes
+        self.may_be_stored_normalized = (
+            raw.language == "PROTOBUF" and not normalizes and not self.schema.is_renumbered_by_normalizing
+        )
         """`barnabas apply` stores the normalized form, and a client that sends the file's text must still find it."""
         if normalizes or self.config.normalize:
             references = sorted(set(raw.references or ()), key=lambda each: (each.subject, each.version, each.name))

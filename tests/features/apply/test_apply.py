@@ -229,6 +229,20 @@ def test_a_protobuf_schema_is_found_by_its_descriptor_and_by_its_text(target, br
             assert registry.versions(subject) == [1]
 
 
+@pytest.mark.extended
+def test_a_descriptor_does_not_get_the_id_of_a_form_with_other_message_indexes(target, broker):
+    target = Target(broker.bootstrap_servers, target.folder, broker.schema_registry_url)
+    text = 'syntax = "proto3"; message Outer { map<string, string> tags = 1; message Item {} message Other {} }'
+    (target.folder / "outer.proto").write_text(text)
+    assert target.apply("topics: {nested: {value-schema: outer.proto}}").code == 0
+    entry = "message TagsEntry { option map_entry = true; string key = 1; string value = 2; }"
+    as_descriptor = text.replace("map<string, string> tags = 1;", f"repeated TagsEntry tags = 1; {entry}")
+    with Registry(broker.schema_registry_url) as registry:
+        assert parse("PROTOBUF", as_descriptor).normalized() == parse("PROTOBUF", text).normalized()
+        registry.register("nested-value", Definition(as_descriptor, schema_type="PROTOBUF"))
+        assert registry.versions("nested-value") == [1, 2]
+
+
 def test_export_leaves_out_an_acl_that_would_come_back_wider(target):
     with target.client() as client:
         entry = Entry("User:a", "*", Operation.READ, Permission.ALLOW)
