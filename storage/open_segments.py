@@ -6,7 +6,7 @@ active segments have separate limits:
 - A rolled segment opens its file when it is read. At the limit, the least recently used file is closed. Open offset
   index files count against this limit too. Reopening a segment costs a few small reads, however large the segment is.
 - An active segment normally keeps its file open. At the limit, the file that was opened first is closed, and the next
-  append reopens it.
+  append reopens it. A file with entries in the journal is skipped, because the journal would keep its descriptor.
 
 All logs of a node share one `OpenSegments`. Several threads use it without a lock, because every step is one dictionary
 operation. At worst, a race makes a segment give up its file early or late. A read in progress is safe, because the
@@ -29,6 +29,8 @@ class Releasable(Protocol):
 
 
 class Reopenable(Releasable, Protocol):
+    journal_files: int
+
     def close_file(self) -> None: ...
 
 
@@ -70,6 +72,11 @@ class OpenSegments:
         """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 
+    @property
+    def has_room_for_journal(self) -> bool:
+        """Whether the journal may keep a further file open. It leaves a tenth of the limit to files that can close."""
+        return len(self._active) <= 0.9 * self._active_max
+
     def opened_active(self, segment: Reopenable) -> None:
         """Notes that the active segment of a log has opened its file."""
         self._active[segment] = None
@@ -88,11 +95,15 @@ class OpenSegments:
         return count > 0
 
     def _close_active(self) -> None:
-        try:
-            segment, _ = self._active.popitem(last=False)
-        except KeyError:
-            return
-        segment.close_file()
+        for _ in range(len(self._active)):
+            try:
+                segment, _ = self._active.popitem(last=False)
+            except KeyError:
+                return
+            if not segment.journal_files:
+                segment.close_file()
+                return
+            self._active[segment] = None
 
     def use(self, segment: Releasable) -> None:
         """Notes that the segment is being read, so that its file is the last to be closed."""

@@ -48,6 +48,26 @@ async def test_a_write_to_many_partitions_takes_one_sync(cluster):
     assert {cluster.leader_log("wide", each).high_watermark for each in range(PARTITIONS)} == {2}
 
 
+@pytest.fixture
+def few_files(monkeypatch):
+    monkeypatch.setattr("broker.node.node_logs.segment_files_max", lambda _: 16)
+
+
+@pytest.mark.usefixtures("few_files")
+@on_node()
+async def test_the_files_that_the_journal_keeps_open_stay_within_the_limit(cluster):
+    await cluster.create("wide", *[[1]] * PARTITIONS)
+    await cluster.add_entries()
+    logs = [cluster.leader_log("wide", each) for each in range(PARTITIONS)]
+    for partition in range(PARTITIONS):
+        for _ in range(2):
+            await produce(cluster, [partition])
+    kept = {each.end.file for each in cluster.journals()._journals[DATA].rounds.file.logs.values()}
+    assert len(kept) > 5
+    assert len(kept | {log.active.warm_file() for log in logs if log.active.is_open}) <= 12
+    await cluster.cut_power_and_check()
+
+
 @on_node()
 async def test_the_journal_goes_on_while_the_directory_is_slow(cluster):
     await cluster.add_entries()
