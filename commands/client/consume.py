@@ -333,7 +333,7 @@ def _consume_queue(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         partitions = _partitions(client, selection)
         skipped = ensure_share_group(client, options.queue, partitions, options.offset or START)
-        skipped += _describe_offline(client, {each.topic for each in partitions})
+        warn(*_describe_offline(client, {each.topic for each in partitions}))
     if options.until is None:
         warn(*skipped)
     else:
@@ -355,7 +355,7 @@ def _consume_queue(options: argparse.Namespace) -> int:
 
 def _describe_offline(client: Client, topics: set[str]) -> list[str]:
     offline = sorted(partition for partition, leader in leaders(client, topics).items() if leader is None)
-    return [f"No jobs come from {', '.join(map(str, offline))}, because there is no leader"] if offline else []
+    return [f"No jobs come from {', '.join(map(str, offline))} until there is a leader"] if offline else []
 
 
 def _partitions(client: Client, selection: Selection) -> list[TopicPartition]:

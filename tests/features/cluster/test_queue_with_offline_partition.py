@@ -16,7 +16,7 @@ PROPERTIES = {
 }
 
 
-def test_a_worker_gets_the_other_jobs_but_a_read_to_the_end_fails(tmp_path):
+def test_a_worker_gets_the_jobs_of_the_other_partitions(tmp_path):
     cluster = Cluster(tmp_path, [COMBINED, BROKER], PROPERTIES)
     with running_cluster(cluster):
         commands = Commands(cluster.nodes[1].bootstrap)
@@ -27,6 +27,5 @@ def test_a_worker_gets_the_other_jobs_but_a_read_to_the_end_fails(tmp_path):
         cluster.nodes[2].stop()
         wait_until(lambda: "jobs" in commands.run("kafka-topics --describe --unavailable-partitions").out)
 
-        assert "No jobs come from jobs-1" in commands.refusal("consume jobs --queue workers -e")
         done = commands.run("consume jobs --queue workers -n 1")
         assert done.code == 0 and "second" in done.out and "No jobs come from jobs-1" in done.errors
