@@ -24,8 +24,9 @@ topic, group or transactional id in the request, and rejects only the items that
 for one item, one may be enough: `Create` on the cluster replaces `Create` on the topic.
 
 ACLs for `Read`, `Write`, `Delete` or `Alter` include `Describe`; those for `AlterConfigs` include `DescribeConfigs`.
-A client's `Fetch` or `ListOffsets` needs only the ACL on the topic, and a replica's only `ClusterAction`. `explain`
-also needs `Describe` on the cluster to see where each replica's log ends.
+A client's `Fetch` or `ListOffsets` needs only the ACL on the topic, and a replica's only `ClusterAction`. Without
+that, a `ListOffsets` with a broker's id counts as a client's. `explain` also
+needs `Describe` on the cluster to see where each replica's log ends.
 Naming a group's dead letter topic also needs `Write` on that topic.
 [Protecting a topic](../run/protect.md), or ending that, also needs `Alter` on the cluster.
 """
