@@ -55,6 +55,8 @@ def load_log(node, topic, store: Path | None = None):
     """Raises FileNotFoundError if the node replaces or deletes a segment meanwhile. `store` is its tiered storage."""
     start_offset, end_offset = (offset_at(node.bootstrap, topic, each) for each in (EARLIEST, LATEST))
     local = segments_of(node.data, topic)
-    remote = {int(path.name[:20]): path for path in objects_in(store, f"{topic}-*/0/*.log")} if store else {}
+    objects = objects_in(store, f"{topic}-*/0/*.log") if store else []
+    # An upload that a stop has interrupted stays for a while, beside the later one that counts.
+    remote = {int(path.name[:20]): path for path in sorted(objects, key=lambda path: path.stat().st_mtime_ns)}
     paths = [path for offset, path in sorted(remote.items()) if not local or offset < int(local[0].stem)] + local
     return StoredLog(topic, start_offset, end_offset, [list(iter_batches(each.read_bytes())) for each in paths])
