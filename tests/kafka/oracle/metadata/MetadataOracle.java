@@ -43,11 +43,14 @@ public class MetadataOracle {
     }
 
     private static String image(String line) {
-        MetadataDelta delta = new MetadataDelta.Builder().setImage(MetadataImage.EMPTY).build();
+        // Each record gets its own delta. Within one, Kafka keeps the settings of a topic that is created and deleted,
+        // and may lose a SCRAM user that is added after the last one of its mechanism was removed.
+        MetadataImage image = MetadataImage.EMPTY;
         for (String record : line.split(" ")) {
+            MetadataDelta delta = new MetadataDelta.Builder().setImage(image).build();
             delta.replay(decode(record).message());
+            image = delta.apply(new MetadataProvenance(1, 1, 1, true));
         }
-        MetadataImage image = delta.apply(new MetadataProvenance(1, 1, 1, true));
         RecordListWriter writer = new RecordListWriter();
         image.write(writer, new ImageWriterOptions.Builder(image).build());
         return writer.records().stream().map(MetadataOracle::encode).collect(Collectors.joining(" "));

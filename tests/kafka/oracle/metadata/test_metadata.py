@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 from broker.controller.partition_change import ElectionType, PartitionChange
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage
 from broker.metadata.image_records import VersionedRecord, deleted_epochs_record, image_records
-from protocol.metadata.security import RemoveUserScramCredentialRecord
 from protocol.metadata.serde import decode_record, encode_record
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord
 from tests.support.controller import (
@@ -83,11 +82,7 @@ def content(image: MetadataImage) -> tuple[object, ...]:
 
 
 def test_kafka_builds_the_same_image_from_a_log() -> None:
-    # Kafka 4.3 may lose a SCRAM user that is added in the delta that removes the last one of its mechanism: left out.
-    histories = [
-        [record for record in history if not isinstance(record[0], RemoveUserScramCredentialRecord)]
-        for history in random_examples(record_sequences(), HISTORIES)
-    ]
+    histories = random_examples(record_sequences(), HISTORIES)
     questions = [" ".join(to_text(record) for record in history) for history in histories]
     for history, answer in zip(histories, ask("image", questions), strict=True):
         theirs = [from_text(text) for text in answer.split()]
