@@ -55,6 +55,8 @@ LEISURE: Final = 4
 DISCONNECTIONS_MAX: Final = 3
 """How often a producer believes a broker that names itself as the leader, and then disconnects it. Real clients prefer
 another broker at once, whereas random choices could keep asking one that is cut off."""
+SILENCE_MAX_S: Final = 9.0
+"""Likewise, how long a client may keep choosing a broker that does not respond to its requests for metadata."""
 REFUSALS_MAX: Final = 20
 """The limit on consecutive sequence errors: a leader that was deposed without knowing it never returns this many."""
 
@@ -90,6 +92,8 @@ class Client:
         self._brokers: dict[int, tuple[str, int]] = {}
         self._leaders: dict[int, int] = {}
         self._metadata_host: str | None = None
+        self._silent_host: str | None = None
+        self._silent_since_s = 0.0
         self._fetch_sessions: dict[int, tuple[int, int, FetchRequest.FetchPartition, FetchedData]] = {}
         """By partition: the id, the next epoch, the last request, and what an empty response stands for."""
         self._epochs: dict[int, int] = {}
@@ -145,10 +149,15 @@ class Client:
 
     async def refresh(self, avoided_host: str | None = None) -> MetadataResponse | None:
         request = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name=self.topic)])
+        began_s = self.loop.now
+        if avoided_host is None and began_s - self._silent_since_s >= SILENCE_MAX_S:
+            avoided_host = self._silent_host
         host = self.rng.choice([each for each in self._bootstrap if each != avoided_host] or self._bootstrap)
         response = await self.ask(host, request, MetadataResponse, BY_NAME_METADATA)
-        if response is not None:
-            self._metadata_host = host
+        if response is None and host != self._silent_host:
+            self._silent_host, self._silent_since_s = host, began_s
+        elif response is not None:
+            self._metadata_host, self._silent_host = host, None
             self._brokers = {each.node_id: (each.host, each.port) for each in response.brokers}
             for topic in response.topics:
                 for each in topic.partitions:
