@@ -7,8 +7,6 @@ import struct
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 from tests.support.disk_images import mounted_image
 from tests.support.waiting import wait_until
 
@@ -56,11 +54,16 @@ def fail_background_writes(disk, paths):
 
 
 def fail_syncs(disk, paths):
-    """Lets the device fail a sync of each file. The file system may turn read-only."""
+    """Lets the device fail a sync of each file that has unsynced pages. The file system may turn read-only."""
+    failed = []
     with _refusing_writes(disk):
         for path in paths:
-            with path.open("rb") as file, pytest.raises(OSError):
-                os.fdatasync(file.fileno())
+            with path.open("rb") as file:
+                try:
+                    os.fdatasync(file.fileno())
+                except OSError:
+                    failed.append(path)
+    assert failed, "no file had unsynced pages"
 
 
 def _sync_file_range(file, flags):

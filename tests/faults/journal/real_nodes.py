@@ -1,8 +1,9 @@
 """Real nodes that sync through a journal, and a producer that remembers what they have acknowledged."""
 
 import os
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 
+import psutil
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from protocol.extensions.files import JOURNAL_FOLDER
@@ -29,12 +30,23 @@ def nodes_on_images(directory, kind="ext4", size=1, settings=None, *, has_two_di
 
 
 def cut_power(cluster, disks):
-    for node in cluster.brokers:
-        if node.process is not None:
-            node.process.kill()
+    # A node's child, such as its compactor, would keep writing and keep the disk busy for a moment.
+    running = [psutil.Process(node.pid) for node in cluster.brokers if node.process is not None]
+    children = [child for each in running for child in each.children(recursive=True)]
+    for each in (*running, *children):
+        with suppress(psutil.NoSuchProcess):
+            each.kill()
     cluster.kill()
+    wait_until(lambda: not any(map(_is_alive, children)), "the nodes' children have ended")
     for disk in disks:
         disk.cut_power()
+
+
+def _is_alive(process):
+    try:
+        return process.status() != psutil.STATUS_ZOMBIE or process.num_threads() > 1
+    except psutil.NoSuchProcess:
+        return False
 
 
 def count_incomplete_segments(log_dir):
