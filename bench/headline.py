@@ -7,17 +7,18 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.comparison import BARNABAS, KAFKA, compare
-from bench.fleet import figures as fleet
-from bench.fleet.page import DATA as FLEET_DATA
-from bench.fleet.page import by_server
+from bench.comparison import BARNABAS, KAFKA
 from bench.generated_rows import GENERATED_ROWS
 from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
 from bench.streams_row import STREAMS
-from bench.tool_rows import READ_RATE, TOOL_ROWS, WRITE_RATE
+from bench.synced_writes.loads import BULK_RATE, MEDIAN
+from bench.synced_writes.measure import CPU
+from bench.synced_writes.page import DATA as SYNCED_DATA
+from bench.synced_writes.rows import select_rows
+from bench.tool_rows import READ_RATE, TOOL_ROWS
 
 _README = Path("README.md")
 _WITH_OWN_TABLE = (*TOOL_ROWS, *GENERATED_ROWS)
@@ -32,13 +33,21 @@ class _Headline(NamedTuple):
     figure: str
 
 
+def _synced_title(name: str) -> str:
+    (row,) = select_rows([name])
+    return row.title
+
+
+_SMALL_WRITES = _synced_title("small-100")
 # A release measures these again, so they come from rows that take only minutes.
 _HEADLINES = (
     _Headline("start of an empty node", "ms", START.name, "start"),
-    _Headline("one fast producer, not synced", "records/s", TOOL_ROWS[0].name, WRITE_RATE),
+    _Headline("its memory", "MB", START.name, "idle memory"),
     _Headline("one fast consumer", "records/s", TOOL_ROWS[0].name, READ_RATE),
-    _Headline("many clients, synced: CPU time", "% of a core", fleet.STEADY, fleet.CPU),
-    _Headline("many clients, synced: memory", "MB", fleet.STEADY, fleet.MEMORY),
+    _Headline("one fast producer, 1 partition, local disk", "MB/s", _synced_title("plain-bulk-1"), BULK_RATE),
+    _Headline("one fast producer, 100 partitions", "MB/s", _synced_title("bulk-100"), BULK_RATE),
+    _Headline("small writes to 100 partitions: wait", "ms", _SMALL_WRITES, MEDIAN),
+    _Headline("their CPU time per record", "µs", _SMALL_WRITES, CPU),
 )
 
 
@@ -53,48 +62,37 @@ def sections(results: Results) -> list[Section]:
                 found.append(Section(PERFORMANCE, name, table, conditions))
             else:
                 found.append(Section(FURTHER_RESULTS, name, f"{table}\n\n{wrap(conditions)}"))
-    return [*found, comparison(results, Results(FLEET_DATA))]
+    return [*found, comparison(results, Results(SYNCED_DATA))]
 
 
 def write_readme() -> None:
-    comparison(Results(), Results(FLEET_DATA)).write()
+    comparison(Results(), Results(SYNCED_DATA)).write()
 
 
-def comparison(results: Results, fleet_results: Results) -> Section:
+def comparison(*sources: Results) -> Section:
     """Returns the README's table, with the headline figures that have been measured."""
     lines, conditions = [], []
     for title, unit, row, figure in _HEADLINES:
-        stored = fleet_results if row == fleet.STEADY else results
-        if row in stored and figure in stored.figures(row, "kafka"):
+        stored = next((each for each in sources if row in each), None)
+        if stored is not None and figure in stored.figures(row, KAFKA):
             ours, theirs = (stored.median(row, server, figure) for server in (BARNABAS, KAFKA))
-            ratio = compare(by_server(stored.measured(row), figure), KAFKA)
-            if not ratio.is_publishable:
-                continue
             lines.append(
-                f"| {title} | {three_digits(ours)} {unit} | {three_digits(theirs)} {unit} | {ratio.format()} |"
+                f"| {title} | {three_digits(ours)} {unit} | {three_digits(theirs)} {unit} | {ours / theirs:.2f} |"
             )
             conditions.append(stored.conditions(row))
     if not lines:
         return Section(_README, "comparison", NOT_MEASURED)
     kafka = server_title("kafka", map(asdict, conditions))
     cores = " and ".join(sorted({str(each.cores) for each in conditions}))
+    pythons = " and ".join(sorted({each.python.split()[0] for each in conditions}))
     note = (
-        f"These are medians for one node with {cores} cores. The fast clients have records of 1 KB, and no TLS. "
-        f"{_describe_fleet(fleet_results)}Kafka has a heap of 1 GB. [Performance](docs/reference/performance.md) "
-        "has the cost of syncing, which is Barnabas's default, and where Apache Kafka or a native broker wins."
+        f"These are medians for one node with {cores} cores and Python {pythons}. With their defaults, Barnabas syncs "
+        "each write, and Apache Kafka does not. The 100 partitions are on a simulated cloud volume, and the small "
+        "writes are 5,000 records a second. Kafka has a heap of 1 GB. [Performance](docs/reference/performance.md) has "
+        "more loads, and says where Apache Kafka or a native broker wins."
     )
     table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))
     return Section(_README, "comparison", f"{table}\n\n{wrap(note)}")
-
-
-def _describe_fleet(results: Results) -> str:
-    if fleet.STEADY not in results:
-        return ""
-    connections, partitions = (
-        three_digits(results.median(fleet.STEADY, "barnabas", name))
-        for name in (fleet.CONNECTIONS, fleet.PARTITION_COUNT)
-    )
-    return f"*Many clients* are {connections} mostly idle connections with TLS, on {partitions} partitions. "
 
 
 def _kafka(results: Results, rows: Sequence[Row]) -> str:

@@ -17,7 +17,6 @@ import tempfile
 import time
 from pathlib import Path
 
-from bench import headline
 from bench.comparison import KAFKA, SPREAD_MAX, compare, format_percent, format_report
 from bench.fairness import wait_until_idle
 from bench.fleet import figures, page
@@ -73,7 +72,6 @@ def publish(scenario: str, conditions: Conditions, columns: Columns) -> None:
     results.save()
     for section in page.sections(results):
         section.write()
-    headline.write_readme()
 
 
 def _format_columns(scenario: str, columns: Columns) -> str:

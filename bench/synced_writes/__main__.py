@@ -19,6 +19,7 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
+from bench import headline
 from bench.comparison import CONTROL
 from bench.fairness import wait_until_idle
 from bench.options import build_round_parser, check_scale
@@ -65,6 +66,7 @@ def _compare(rows: list[Row], options: argparse.Namespace) -> None:
                 results.put(row.title, conditions, measured)
                 results.save()
                 page.section(results).write()
+                headline.write_readme()
 
 
 def main(arguments: list[str] | None = None) -> int:

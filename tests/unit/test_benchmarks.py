@@ -167,13 +167,16 @@ def test_a_mean_whose_control_fails_is_not_published():
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
-    stored, of_fleet = (Results(tmp_path / f"{name}.json") for name in ("results", "fleet"))
-    assert headline.comparison(stored, of_fleet).text == NOT_MEASURED
-    conditions = Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1)
+    stored, synced = (Results(tmp_path / f"{name}.json") for name in ("results", "synced"))
+    assert headline.comparison(stored, synced).text == NOT_MEASURED
+    conditions = Conditions("2026-01-01 00:00", "abc", 3, 1, "3.14.8 with PGO", "4.4.0", 2, 0.1)
     stored.put(START.name, conditions, {"barnabas": {"start": [1, 2, 9]}, "kafka": {"start": [8]}})
-    table = headline.comparison(stored, of_fleet).text
+    rates = {"barnabas": {"MB/s in bulk": [30]}, "previous": {"MB/s in bulk": [10]}, "kafka": {"MB/s in bulk": [60]}}
+    synced.put("Java, in bulk; 100 partitions, cloud disk", conditions, rates)
+    table = headline.comparison(stored, synced).text
     assert "| start of an empty node | 2 ms | 8 ms | 0.25 |" in table
-    assert "producer" not in table and "any clients" not in table
+    assert "| one fast producer, 100 partitions | 30 MB/s | 60 MB/s | 0.50 |" in table
+    assert "consumer" not in table and "Python 3.14.8." in table
 
 
 @pytest.mark.parametrize(

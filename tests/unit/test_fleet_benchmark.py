@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench import headline, starts
+from bench import starts
 from bench.fleet import figures, page, scenarios
 from bench.fleet.__main__ import parse_options, publish
 from bench.fleet.load import Load, NotMeasuredError, Report
@@ -108,9 +108,6 @@ def test_a_scenario_is_published_without_the_others(stored, tmp_path):
     assert "| | unit | Barnabas | Apache Kafka 4.4.0 | ratio |" in steady
     assert "| CPU time of all processes | % of a core | 40 (30–90) | 80 (80–80) | 0.50 |" in steady
     assert set(texts.values()) == {NOT_MEASURED}
-    readme = " ".join(headline.comparison(Results(), stored).text.split())
-    assert "| many clients, synced: CPU time | 40 % of a core | 80 % of a core | 0.50 |" in readme
-    assert "930 mostly idle connections with TLS, on 2,000 partitions" in readme
     for section in page.sections(stored):
         (tmp_path / section.page).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / section.page, tmp_path / section.page)
@@ -125,8 +122,8 @@ def columns_with_control(**of_control):
 
 def test_a_figure_whose_control_fails_gets_no_ratio_and_such_a_p99_no_line(stored):
     stored.put(figures.STEADY, CONDITIONS, by_figure(columns_with_control(cpu=31, write_p99=12, write_p50=2)))
-    steady, readme = texts_of(stored)["fleet, steady"], headline.comparison(Results(), stored).text
-    assert "| 30 (30–30) | 50 (50–50) | 0.60 ± 0.02 |" in steady and "| 50 % of a core | 0.60 ± 0.02 |" in readme
+    steady = texts_of(stored)["fleet, steady"]
+    assert "| 30 (30–30) | 50 (50–50) | 0.60 ± 0.02 |" in steady
     assert "| write, p50 | ms | 1 (1–1) | 1 (1–1) | – |" in steady
     assert "| write, p99 |" not in steady
     assert "| commit, p99 |" in steady
