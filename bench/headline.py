@@ -10,7 +10,7 @@ from typing import NamedTuple
 from bench.comparison import BARNABAS, KAFKA
 from bench.generated_rows import GENERATED_ROWS
 from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, Section, wrap
-from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
+from bench.results import Conditions, Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
 from bench.streams_row import STREAMS
@@ -66,11 +66,14 @@ def sections(results: Results) -> list[Section]:
 
 
 def write_readme() -> None:
-    comparison(Results(), Results(SYNCED_DATA)).write()
+    """Also writes the manual's copy of the README's rows for synced writes."""
+    synced = Results(SYNCED_DATA)
+    comparison(Results(), synced).write()
+    synced_comparison(synced).write()
 
 
-def comparison(*sources: Results) -> Section:
-    """Returns the README's table, with the headline figures that have been measured."""
+def _format_headlines(sources: Sequence[Results]) -> tuple[str, list[Conditions]]:
+    """Returns a table of the headline figures that these sources have, and the conditions of each."""
     lines, conditions = [], []
     for title, unit, row, figure in _HEADLINES:
         stored = next((each for each in sources if row in each), None)
@@ -80,18 +83,28 @@ def comparison(*sources: Results) -> Section:
                 f"| {title} | {three_digits(ours)} {unit} | {three_digits(theirs)} {unit} | {ours / theirs:.2f} |"
             )
             conditions.append(stored.conditions(row))
-    if not lines:
-        return Section(_README, "comparison", NOT_MEASURED)
     kafka = server_title("kafka", map(asdict, conditions))
+    return "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines)), conditions
+
+
+def synced_comparison(synced: Results) -> Section:
+    table, conditions = _format_headlines([synced])
+    return Section(PERFORMANCE, "defaults", table, describe_conditions(conditions))
+
+
+def comparison(*sources: Results) -> Section:
+    """Returns the README's table, with the headline figures that have been measured."""
+    table, conditions = _format_headlines(sources)
+    if not conditions:
+        return Section(_README, "comparison", NOT_MEASURED)
     cores = " and ".join(sorted({str(each.cores) for each in conditions}))
     pythons = " and ".join(sorted({each.python.split()[0] for each in conditions}))
     note = (
-        f"These are medians for one node with {cores} cores and Python {pythons}. With their defaults, Barnabas syncs "
-        "each write, and Apache Kafka does not. The 100 partitions are on a simulated cloud volume, and the small "
-        "writes are 5,000 records a second. Kafka has a heap of 1 GB. [Performance](docs/reference/performance.md) has "
-        "more loads, and says where Apache Kafka or a native broker wins."
+        f"These are medians for one node with {cores} cores and Python {pythons}. With both at their defaults, Apache "
+        "Kafka does not sync. The 100 partitions are on a simulated cloud volume, and the small "
+        "writes are 5,000 records per second. Kafka has a heap of 1 GB. [Performance](docs/reference/performance.md) "
+        "has more loads, and says where Apache Kafka or a native broker wins."
     )
-    table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))
     return Section(_README, "comparison", f"{table}\n\n{wrap(note)}")
 
 

@@ -1,12 +1,15 @@
 """The capacity benchmark still runs, counts only served requests, and agrees with the published pages."""
 
+import re
 import shutil
 import sys
+import tomllib
 from contextlib import closing
 from statistics import median
 from types import SimpleNamespace
 
 import pytest
+from packaging.specifiers import SpecifierSet
 
 from bench import fairness, headline, native_broker, processes, run, starts, transaction_syncs
 from bench.aged import __main__ as aged
@@ -179,6 +182,13 @@ def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
     assert "consumer" not in table and "Python 3.14.8." in table
 
 
+def test_the_readmes_figures_are_from_a_supported_python():
+    requirement = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"]
+    note = " ".join(headline.comparison(Results(), Results(synced_page.DATA)).text.split())
+    versions = re.search(r"Python (.*?)\. With", note)[1].split(" and ")
+    assert all(version in SpecifierSet(requirement) for version in versions), versions
+
+
 @pytest.mark.parametrize(
     ("rate_of_round", "compiler_share", "expected"),
     [
@@ -220,6 +230,7 @@ def test_the_pages_show_the_stored_results():
     measured.append(native_broker.section(Results(native_broker.DATA)))
     measured.append(manual_table.section(Results(manual_table.DATA)))
     measured.append(synced_page.section(Results(synced_page.DATA)))
+    measured.append(headline.synced_comparison(Results(synced_page.DATA)))
     for section in *results.sections(results.load()), *measured:
         for part in section.parts():
             assert part.applied() == (ROOT / part.page).read_text(), (part.page, part.name)
