@@ -15,11 +15,14 @@ from tests.support.disk_images import mounted_image
 from tests.support.kafka_commands import Commands
 from tests.support.seeds import SEED
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("kind", ["ext4", "xfs"])]
+pytestmark = pytest.mark.long
+
+KINDS = ("ext4", "xfs")
 
 TOPICS = ("input", "debit", "credit")
 
 
+@pytest.mark.parametrize("kind", KINDS)
 def test_the_page_cache_id_changes_with_a_new_mount(tmp_path, kind):
     with mounted_image(tmp_path / "disk", kind) as disk:
         (file := disk.path / "file").touch()
@@ -80,7 +83,14 @@ def copy_until_the_power_fails(cluster, disks, run, rng):
 
 
 @pytest.mark.timeout(3000)
-@pytest.mark.parametrize(("size", "is_durable", "cuts"), [(1, False, 25), (3, False, 20), (3, True, 5)])
+@pytest.mark.parametrize(
+    ("kind", "size", "is_durable", "cuts"),
+    [
+        *((kind, 1, False, 25) for kind in KINDS),
+        *((kind, 3, False, 20) for kind in KINDS),
+        *((kind, 3, True, 5) for kind in (*KINDS, "btrfs")),
+    ],
+)
 def test_power_failures_cost_no_more_than_the_manual_says(tmp_path, kind, size, is_durable, cuts):
     settings = {
         **{f"{each}.replication.factor": str(size) for each in ("default", "offsets.topic", "transaction.state.log")},
@@ -98,6 +108,7 @@ def test_power_failures_cost_no_more_than_the_manual_says(tmp_path, kind, size, 
         for run in range(cuts):
             said += copy_until_the_power_fails(cluster, disks, run, rng)
             start_nodes(cluster, rng)
+        assert any("replayed the journal" in node.log_text() for node in cluster.brokers) == is_durable
         values = copy_and_read(cluster, "last")
         assert "aborted" not in values["debit"] + values["credit"]
         if size == 1 or is_durable:
