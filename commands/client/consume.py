@@ -331,9 +331,11 @@ def _consume_queue(options: argparse.Namespace) -> int:
     selection = Selection(options.topics, None, is_regex=options.regex)
     output = _output(options, selection)
     with client_of(options) as client:
-        partitions = _partitions(client, selection)
+        leader_of = _find_leaders(client, selection)
+        partitions = selection.partitions(leader_of)
         skipped = ensure_share_group(client, options.queue, partitions, options.offset or START)
-        warn(*_describe_offline(client, {each.topic for each in partitions}))
+    if offline := sorted(each for each in partitions if leader_of[each] is None):
+        warn(f"No jobs come from {', '.join(map(str, offline))} until there is a leader")
     if options.until is None:
         warn(*skipped)
     else:
@@ -353,17 +355,16 @@ def _consume_queue(options: argparse.Namespace) -> int:
     return _exit_code(reading, output, options, [])
 
 
-def _describe_offline(client: Client, topics: set[str]) -> list[str]:
-    offline = sorted(partition for partition, leader in leaders(client, topics).items() if leader is None)
-    return [f"No jobs come from {', '.join(map(str, offline))} until there is a leader"] if offline else []
-
-
 def _partitions(client: Client, selection: Selection) -> list[TopicPartition]:
+    return selection.partitions(_find_leaders(client, selection))
+
+
+def _find_leaders(client: Client, selection: Selection) -> dict[TopicPartition, int | None]:
     names = topic_names(client)
     # This reports the topics that the user may not describe.
     there = leaders(client, {*selection.topics(names), *selection.names}, "read")
     selection.check(names, there)
-    return selection.partitions(there)
+    return there
 
 
 def _read[Source: RecordSource](reading: ReadLoop[Source], output: _Output) -> None:
