@@ -31,7 +31,7 @@ node = node_fixture(topics={"t": COUNT}, known=[RegisterBrokerRecord(broker_id=2
 async def short_slices(client, monkeypatch):
     await produce(client, "missing", batch(b"x"))  # The first request only loads the fast path.
     monkeypatch.setattr(time_slicing, "SLICE_S", -1.0)
-    monkeypatch.setattr(time_slicing.TimeSlicer, "pause", lambda _: asyncio.sleep(0))
+    monkeypatch.setattr(time_slicing, "slice_end_s", lambda clock: clock.monotonic())
     monkeypatch.setattr(produce_fast_path, "PARTITIONS_MAX", COUNT - 1)
 
 
