@@ -194,8 +194,12 @@ kafka-tests: setup
 bench: setup
 	$(BIN)/python -m bench.run --write $(BENCH)
 
+# The published figures compare two Pythons.
+NEWEST_PYTHON ?= python3.15
 bench-capacity: setup
-	$(BIN)/python -m bench.capacity --write $(CAPACITY)
+	$(NEWEST_PYTHON) -m venv .venv/newest
+	.venv/newest/bin/pip install --quiet --disable-pip-version-check -r ops/docker/requirements.txt
+	$(BIN)/python -m bench.capacity --write --defaults --python .venv/newest/bin/python $(CAPACITY)
 
 bench-distance: setup
 	$(BIN)/python -m bench.distance --write $(DISTANCE)

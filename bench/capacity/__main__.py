@@ -1,7 +1,8 @@
 """CPU time per request on one core, beside Apache Kafka or another checkout of Barnabas.
 
     python -m bench.capacity                                       all rows, beside Apache Kafka
-    python -m bench.capacity --write                               the same, and update the published figures
+    make bench-capacity                                            the same, and update the published figures
+    python -m bench.capacity --defaults --python ../3.15/bin/python    also with the default syncs, and on Python 3.15
     python -m bench.capacity --peer kafka previous                 the previous release too, in the same rounds
     python -m bench.capacity --durable                             some rows, while the brokers sync every write
     python -m bench.capacity --rows lz4 heartbeat --peer ../old    some rows, beside another checkout
@@ -15,6 +16,7 @@ from __future__ import annotations
 import argparse
 import os
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -24,13 +26,14 @@ from pathlib import Path
 from typing import Final
 
 from bench.capacity import durable
-from bench.capacity.brokers import Broker
+from bench.capacity.brokers import Broker, Syncs
 from bench.capacity.floor import compile_floor
 from bench.capacity.measure import Plan, measure
-from bench.capacity.results import RowResult, format_results, progress_line, publish
+from bench.capacity.results import DEFAULTS, OTHER_PYTHON, RowResult, format_results, progress_line, publish
 from bench.capacity.rows import ROWS, Row
 from bench.comparison import KAFKA
 from bench.fairness import wait_until_idle
+from bench.pages import ROOT
 from bench.peers import Checkouts, add_peer_option, prepare_checkouts
 from bench.results import Conditions
 
@@ -54,6 +57,8 @@ def parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--list", action="store_true", help="print the names of the rows, and measure nothing")
     add_peer_option(parser)
     add("--durable", action="store_true", help="the brokers sync every write; the rates are compared")
+    add("--defaults", action="store_true", help="also measure this checkout with its default, which is to sync")
+    add("--python", type=Path, help="also measure this checkout on this Python, which must have its libraries")
     add("--rounds", type=int, default=6)
     add("--seconds", type=float, default=0.2, help="of load on each broker in a round")
     add("--warm-up", type=float, default=120, metavar="SECONDS", help="the JVM's longest warm-up for one row")
@@ -64,6 +69,8 @@ def parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
     options = parser.parse_args(arguments)
     if options.write and KAFKA not in options.peer:
         parser.error("--write needs Apache Kafka as a peer")
+    if options.write and not options.durable and not (options.defaults and options.python):
+        parser.error("--write needs --defaults and --python, or else --durable")
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
     for text in options.rows:
@@ -96,6 +103,19 @@ def _say(text: str) -> None:
     sys.stdout.flush()
 
 
+def _create_brokers(options: argparse.Namespace, checkouts: Checkouts, directory: Path) -> list[Broker]:
+    syncs = Syncs.EVERY_WRITE if options.durable else Syncs.NONE
+    brokers = [Broker(name, directory / name, each, syncs=syncs) for name, each in checkouts.items()]
+    if options.defaults:
+        brokers.append(Broker(DEFAULTS, directory / DEFAULTS, ROOT, syncs=Syncs.DEFAULT))
+    if options.python:
+        python = str(options.python.absolute())
+        version = subprocess.check_output([python, "--version"], text=True).split()[1]
+        name, program = f"{OTHER_PYTHON}{version}", (python, "-m", "barnabas")
+        brokers.append(Broker(name, directory / "python", ROOT, syncs=syncs, program=program))
+    return brokers
+
+
 def measure_rows(options: argparse.Namespace, checkouts: Checkouts) -> Iterator[tuple[str, RowResult]]:
     """Keeps all brokers running, and yields each row as soon as it is measured."""
     rows = _select_rows_of(options)
@@ -104,7 +124,7 @@ def measure_rows(options: argparse.Namespace, checkouts: Checkouts) -> Iterator[
     with ExitStack() as stack:
         temporary = tempfile.TemporaryDirectory(prefix="barnabas-capacity-", dir=options.directory)
         directory = Path(stack.enter_context(temporary))
-        brokers = [Broker(name, directory / name, each, is_durable=options.durable) for name, each in checkouts.items()]
+        brokers = _create_brokers(options, checkouts, directory)
         for broker in brokers:
             stack.callback(broker.close)
             broker.launch()

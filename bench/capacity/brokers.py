@@ -6,6 +6,7 @@ import os
 import ssl
 from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
+from enum import Enum, auto
 from functools import cached_property
 from pathlib import Path
 from typing import Final
@@ -53,6 +54,20 @@ PROPERTIES: Final = {
 MANY_LOGS: Final = 100
 
 
+class Syncs(Enum):
+    NONE = auto()
+    EVERY_WRITE = auto()
+    DEFAULT = auto()
+    """Whatever the broker does without a setting or a flag."""
+
+
+_SYNC_PROPERTIES: Final[Mapping[Syncs, Mapping[str, str]]] = {
+    Syncs.NONE: UNSYNCED_TRANSACTIONS,
+    Syncs.EVERY_WRITE: {"log.flush.interval.messages": "1"},
+    Syncs.DEFAULT: {},
+}
+
+
 class Process(ServerProcess):
     """A server process, with its CPU time and its cores."""
 
@@ -78,7 +93,7 @@ class _Node(Process):
     poll_s = 0.05
 
     def __init__(
-        self, directory: Path, checkout: Path | None, properties: Mapping[str, str], port: int, program: Sequence[str]
+        self, directory: Path, checkout: Path | None, properties: Mapping[str, str], port: int, serve: Sequence[str]
     ) -> None:
         super().__init__(directory)
         self._properties, self._port = properties, port
@@ -89,7 +104,7 @@ class _Node(Process):
             self._serve = ["java", *options, *class_path, "kafka.Kafka"]
         else:
             self.checkout, self.storage_tool = checkout, BARNABAS
-            self._serve = [*program, "serve", "--no-environment", *choose_unsynced_flags(checkout)]
+            self._serve = [*serve]
 
     def settings(self) -> dict[str, str]:
         return {**self._properties, "log.dirs": str(self.data)}
@@ -110,10 +125,10 @@ class Broker:
         directory: Path,
         checkout: Path | None,
         *,
-        is_durable: bool = False,
+        syncs: Syncs = Syncs.NONE,
         program: Sequence[str] = BARNABAS,
     ) -> None:
-        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none. A durable one syncs every write.
+        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none.
 
         `program` is the command that serves Barnabas.
         """
@@ -123,8 +138,9 @@ class Broker:
         self.port, self.tls_port, self.sasl_port, self._controller_port = free_ports(4)
         self._directory = directory
         self._checkout = checkout
-        self._program = program
-        self._guarantees = {"log.flush.interval.messages": "1"} if is_durable else UNSYNCED_TRANSACTIONS
+        flags = [] if checkout is None or syncs is Syncs.DEFAULT else choose_unsynced_flags(checkout)
+        self._serve = [*program, "serve", "--no-environment", *flags]
+        self._guarantees = _SYNC_PROPERTIES[syncs]
         directory.mkdir(parents=True)
         (directory / "key.p12").write_bytes(key_store(Authority().issue()))
 
@@ -154,7 +170,7 @@ class Broker:
             "advertised.listeners": listeners,
             "controller.quorum.bootstrap.servers": f"127.0.0.1:{self._controller_port}",
         }
-        node = _Node(self._directory / f"node{node_id}", self._checkout, properties, ports["PLAINTEXT"], self._program)
+        node = _Node(self._directory / f"node{node_id}", self._checkout, properties, ports["PLAINTEXT"], self._serve)
         node.format(format_flag)
         node.spawn()
         self.nodes.append(node)

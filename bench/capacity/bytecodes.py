@@ -30,7 +30,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from bench.capacity import fetch, produce
-from bench.capacity.brokers import Broker
+from bench.capacity.brokers import Broker, Syncs
 from bench.capacity.rows import ROWS, Row
 from bench.capacity.workload import Client
 from tests.support.node import ROOT
@@ -191,8 +191,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="barnabas-bytecodes-")))
         file = directory / "count"
         program = sys.executable, str(Path(__file__).with_name("counting_node.py")), str(file)
+        syncs = Syncs.EVERY_WRITE if options.durable else Syncs.NONE
         brokers = [
-            Broker(name, directory / name, checkout, is_durable=options.durable, program=program)
+            Broker(name, directory / name, checkout, syncs=syncs, program=program)
             for name, checkout in (("peer", options.peer.resolve()), ("here", ROOT))
         ]
         for broker in brokers:

@@ -16,10 +16,8 @@ from bench.comparison import (
     BARNABAS,
     CONTROL,
     KAFKA,
-    WITHHELD,
     ByServer,
     Comparison,
-    Ratio,
     compare,
     format_percent,
     format_report,
@@ -31,6 +29,10 @@ from bench.results import Conditions, median_and_spread, three_digits
 DATA: Final = Path("bench/capacity.json")
 PAGE: Final = Path("bench/CAPACITY.md")
 UNKNOWN: Final = "unknown"
+DEFAULTS: Final = "defaults"
+"""The name of the server that runs this checkout with its default syncs."""
+OTHER_PYTHON: Final = "Python "
+"""With a version after it, the name of the server that runs this checkout on another Python."""
 
 
 @dataclass(frozen=True)
@@ -51,9 +53,19 @@ class RowResult:
 
     @property
     def over_kafka(self) -> Comparison:
-        found = compare(self.cpu_us, KAFKA)
-        # The published means of rows without a control are those of the printed ratios.
-        return found if found.control else Comparison(Ratio(round(found.ratio.value, 2)), None)
+        return compare(self.cpu_us, KAFKA)
+
+    @property
+    def defaults_over_kafka(self) -> Comparison:
+        return compare(self.cpu_us, KAFKA, DEFAULTS)
+
+    @property
+    def other_python(self) -> str:
+        return next(server for server in self.series if server.startswith(OTHER_PYTHON))
+
+    @property
+    def other_python_over_this(self) -> Comparison:
+        return compare(self.cpu_us, BARNABAS, self.other_python)
 
 
 Results = Mapping[str, RowResult]
@@ -135,7 +147,8 @@ def sections(results: Results) -> list[Section]:
     table = _row_table(warmed_up(results))
     return [
         Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(warmed_up(results))}"),
-        Section(PERFORMANCE, "slower", _slower_table(results)),
+        Section(PERFORMANCE, "slower", _slower_table(warmed_up(results))),
+        Section(PERFORMANCE, "pythons", _python_comparison(results)),
         Section(PAGE, "rows", f"{table}\n\n{wrap(_summary_line(results))}\n\n{_conditions(results)}"),
     ]
 
@@ -150,52 +163,71 @@ def _python(results: Results) -> str:
 
 def _headline(results: Results) -> str:
     warm = warmed_up(results)
+    synced, unsynced = format_mean([each.defaults_over_kafka for each in warm.values()]), _mean(warm.values())
     text = (
-        f"On one core, with {_python(warm)}, Barnabas takes {_mean(warm.values())} times the CPU time per request "
-        f"of a warmed-up {kafka_title(results)} (geometric mean of {len(warm)} kinds of request)."
+        f"With its defaults, Barnabas takes {synced} times the CPU time per request of a warmed-up "
+        f"{kafka_title(results)}, which does not sync. Without syncs, it takes {unsynced} times as much. These are "
+        f"geometric means of {len(warm)} kinds of request, with {_python(warm)}."
     )
-    if _mean(warm.values()) == UNKNOWN:
+    if UNKNOWN in (synced, unsynced):
         text = "The last measurement was too noisy for a mean of all kinds of request."
     if left_out := len(results) - len(warm):
-        text += f" The mean and this table leave out {left_out} more, for which Kafka's warm-up was cut short."
+        text += f" The means and this table leave out {left_out} more, for which Kafka's warm-up was cut short."
     return text
 
 
-def _compare_rows(results: Results) -> dict[str, Comparison]:
-    """Returns the rows whose ratios may be published."""
-    return {name: each.over_kafka for name, each in results.items() if each.over_kafka.is_publishable}
-
-
 def _slower_table(results: Results) -> str:
-    rows = _compare_rows(results)
-    slower = [name for name in sorted(rows, key=lambda name: -rows[name].ratio.value) if rows[name].ratio.value > 1]
-    lines = ["| request | CPU time, Barnabas over Apache Kafka |", "|---|---:|"]
-    text = "\n".join(lines + [f"| {name} | {rows[name].format()} |" for name in slower])
+    steady = {name: each for name, each in results.items() if each.over_kafka.is_publishable}
+    slower = [
+        f"| {name} | {each.defaults_over_kafka.format()} | {each.over_kafka.format()} |"
+        for name, each in sorted(steady.items(), key=lambda item: -item[1].defaults_over_kafka.ratio.value)
+        if max(each.defaults_over_kafka.ratio.value, each.over_kafka.ratio.value) > 1
+    ]
+    header = ["| CPU time, Barnabas over Apache Kafka | with the defaults | without syncs |", "|---|---:|---:|"]
+    text = "\n".join(header + slower)
     if not slower:
         text = "Apache Kafka needs less CPU time in no published row of the capacity benchmark."
-    if noisy := [name for name in results if name not in rows]:
+    if noisy := [name for name in results if name not in steady]:
         text += "\n\n" + wrap(f"These rows were too noisy for a ratio, and may be slower too: {'; '.join(noisy)}.")
     return text
 
 
+def _format_range(comparisons: Iterable[Comparison]) -> str:
+    ordered = sorted(comparisons, key=lambda each: each.ratio.value)
+    return " to ".join(dict.fromkeys(each.format() for each in (ordered[0], ordered[-1])))
+
+
 def _group_table(results: Results) -> str:
-    rows, groups = _compare_rows(results), dict[str, list[Comparison]]()
+    groups: dict[str, list[RowResult]] = {}
     for row in ROWS:
-        if row.name in rows:
-            groups.setdefault(row.group, []).append(rows[row.name])
-    lines = ["| requests | rows | CPU time, Barnabas over Apache Kafka |", "|---|---:|---:|"]
+        if row.name in results and results[row.name].over_kafka.is_publishable:
+            groups.setdefault(row.group, []).append(results[row.name])
+    lines = ["| requests | rows | with the defaults | without syncs |", "|---|---:|---:|---:|"]
     for group, members in groups.items():
-        members.sort(key=lambda each: each.ratio.value)
-        ends = dict.fromkeys(each.format() for each in (members[0], members[-1]))
-        lines.append(f"| {group} | {len(members)} | {' to '.join(ends)} |")
+        synced = _format_range(each.defaults_over_kafka for each in members)
+        lines.append(f"| {group} | {len(members)} | {synced} | {_format_range(each.over_kafka for each in members)} |")
     return "\n".join(lines)
+
+
+def _python_comparison(results: Results) -> str:
+    compared = {name: each.other_python_over_this for name, each in results.items()}
+    steady = sorted((name for name in compared if compared[name].is_publishable), key=lambda name: compared[name].ratio)
+    mean = format_mean(list(compared.values()))
+    if mean == UNKNOWN or not steady:
+        return "The last measurement was too noisy to compare them."
+    other = " and ".join(sorted({each.other_python for each in results.values()}))
+    return wrap(
+        f"On {other}, a node takes {mean} times as much CPU time per request as on {_python(results)} (geometric mean "
+        f"of {len(results)} kinds of request, without syncs). The ratios range from {compared[steady[0]].format()} "
+        f"({steady[0]}) to {compared[steady[-1]].format()} ({steady[-1]})."
+    )
 
 
 def _row_table(results: Results) -> str:
     lines = [
-        f"| request | Barnabas, µs | {kafka_title(results)}, µs | ratio | control's spread | floor, µs "
-        "| Barnabas, per second | Kafka, per second | Kafka's warm-up, s | load |",
-        "|---|" + "---:|" * 9,
+        f"| request | Barnabas, µs | {kafka_title(results)}, µs | ratio | ratio with the defaults | control's spread "
+        "| floor, µs | Barnabas, per second | Kafka, per second | Kafka's warm-up, s | load |",
+        "|---|" + "---:|" * 10,
     ]
     for name, result in results.items():
         ours, theirs = result.series[BARNABAS], result.series[KAFKA]
@@ -204,7 +236,8 @@ def _row_table(results: Results) -> str:
             median_and_spread(ours.cpu_us),
             median_and_spread(theirs.cpu_us),
             result.over_kafka.format(),
-            format_percent(result.over_kafka.spread) if CONTROL in result.series else WITHHELD,
+            result.defaults_over_kafka.format(),
+            format_percent(result.over_kafka.spread),
             three_digits(median(result.series[FLOOR].cpu_us)) if FLOOR in result.series else "–",
             *(three_digits(median(series.per_second)) for series in (ours, theirs)),
             str(theirs.warm_up_s),

@@ -128,45 +128,47 @@ def test_a_whole_name_selects_one_row():
     ]
 
 
+def capacity_result(ours, theirs, *, control=None, is_stable=True):
+    """With its defaults, Barnabas takes three times as long, and on the other Python a tenth less."""
+    cpu_us = {"barnabas": ours, "control": control or ours, "defaults": 3 * ours, "Python 3.15.1": 0.9 * ours}
+    series = {server: Series([us] * 2, [1] * 2) for server, us in {**cpu_us, "previous": 7}.items()}
+    series["kafka"] = Series([theirs] * 2, [1] * 2, is_stable=is_stable)
+    return results.RowResult(Conditions("2026-01-01 00:00", "abc", 2, 0.2, "3.14.8", "4.4.0", 2, 0.1), 2.0, series)
+
+
 def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faster(tmp_path):
     for page in "docs/reference/performance.md", results.PAGE:
         (tmp_path / page).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / page, tmp_path / page)
-    conditions = Conditions("2026-01-01 00:00", "abc", 1, 0.4, "3.11", "4.4.0", 2, 0.1)
-
-    def result(ours, theirs, is_stable=True):
-        series = {"barnabas": Series([ours], [1]), "kafka": Series([theirs], [1], is_stable=is_stable)}
-        return results.RowResult(conditions, 2.0, series)
-
-    results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
-    results.publish({"fetch 1 MB": result(1, 8), "fetch 16 KB": result(1, 50, is_stable=False)}, tmp_path)
+    results.publish({"fetch 1 MB": capacity_result(90, 10), "SCRAM login": capacity_result(5, 10)}, tmp_path)
+    again = {"fetch 1 MB": capacity_result(1, 8), "fetch 16 KB": capacity_result(1, 50, is_stable=False)}
+    results.publish(again, tmp_path)
     page = " ".join((tmp_path / "docs/reference/performance.md").read_text().split())
-    assert "with Python 3.11, Barnabas takes 0.49 times the CPU time" in page and "(geometric mean of 2 kinds" in page
-    assert "| SCRAM login | 2.00 |" in page
+    assert "With its defaults, Barnabas takes 0.75 ± 0.01 times" in page
+    assert "Without syncs, it takes 0.25 ± 0.01 times" in page and "means of 2 kinds" in page
+    assert "| SCRAM login | 1.50 ± 0.01 | 0.50 ± 0.01 |" in page and "| fetch 1 MB |" not in page
+    assert "On Python 3.15.1, a node takes 0.90 ± 0.01 times as much CPU time per request as on Python 3.14.8" in page
     assert "| fetch 16 KB |" not in (tmp_path / results.PAGE).read_text()
 
 
-def capacity_pages(**controls):
+def capacity_pages(small, large):
     """Barnabas takes 100 µs and Kafka 50 in each row, and the control the given time."""
-    conditions = Conditions("2026-01-01 00:00", "abc", 2, 0.2, "3.11", "4.4.0", 2, 0.1)
-    rows = {}
-    for name, control in zip(("fetch 16 KB", "fetch 1 MB"), controls.values(), strict=True):
-        cpu_us = {"barnabas": 100, "control": control, "kafka": 50, "previous": 7}
-        rows[name] = results.RowResult(conditions, 2.0, {key: Series([us] * 2, [1] * 2) for key, us in cpu_us.items()})
+    controls = {"fetch 16 KB": small, "fetch 1 MB": large}
+    rows = {name: capacity_result(100, 50, control=control) for name, control in controls.items()}
     return {section.name: " ".join(section.text.split()) for section in results.sections(rows)}
 
 
 def test_a_noisy_capacity_row_has_no_ratio_but_counts_in_the_mean():
     pages = capacity_pages(small=100, large=94)
-    assert "takes 2.00 ± 0.07 times" in pages["capacity"] and "mean of 2 kinds" in pages["capacity"]
-    assert "| fetch | 1 | 2.00 ± 0.01 |" in pages["capacity"]
+    assert "takes 2.00 ± 0.07 times" in pages["capacity"] and "means of 2 kinds" in pages["capacity"]
+    assert "| fetch | 1 | 6.00 ± 0.01 | 2.00 ± 0.01 |" in pages["capacity"]
     assert "| fetch 1 MB |" not in pages["slower"] and "may be slower too: fetch 1 MB." in pages["slower"]
-    assert "| fetch 1 MB | 100 (100–100) | 50 (50–50) | – | 6.4 % |" in pages["rows"]
-    assert "had no control" not in pages["rows"]
+    assert "| fetch 1 MB | 100 (100–100) | 50 (50–50) | – | – | 6.4 % |" in pages["rows"]
 
 
 def test_a_mean_whose_control_fails_is_not_published():
-    assert not [text for text in capacity_pages(small=94, large=94).values() if "2.0" in text.replace("| 2.0 |", "")]
+    for text in capacity_pages(small=94, large=94).values():
+        assert not re.search(r"2\.00|6\.0|0\.90", text)
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
