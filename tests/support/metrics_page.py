@@ -1,4 +1,4 @@
-"""Scrapes a node's metrics page, and parses it into samples."""
+"""Reads a node's HTTP pages, and parses its metrics page into samples."""
 
 from __future__ import annotations
 
@@ -16,6 +16,13 @@ class PageSample(NamedTuple):
     name: str
     labels: dict[str, str]
     value: float
+
+
+def read_page(port: int, path: str) -> str:
+    """Unlike the product's HTTP client, it waits long enough for a console that starts on a busy machine."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=DEADLINE_S) as response:
+        body: bytes = response.read()
+    return body.decode()
 
 
 def scrape(port: int) -> bytes:

@@ -7,8 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from admin.diagnosis.node_pages import get
-from client.addresses import Address, parse_addresses
+from client.addresses import parse_addresses
 from client.client import Client
 from client.groups import commit, committed
 from client.membership import JoinOptions, Membership
@@ -18,7 +17,7 @@ from client.topics import topic_names
 from protocol.constants import LATEST
 from protocol.ids import TopicPartition
 from tests.support.kafka_commands import Commands
-from tests.support.metrics_page import samples_of, scrape
+from tests.support.metrics_page import read_page, samples_of, scrape
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
 from tests.support.queues import PATIENT, holding, new_queue
@@ -68,9 +67,7 @@ def test_a_queue_shows_which_member_holds_which_records(node: BarnabasNode, run:
     assert runs == [(0, 1, member), (2, 1, None), (3, 1, member)]
     assert re.search(r"Offset 0 of jobs-0 went to barnabas .* ago, in delivery 1;", "\n".join(told["explanation"]))
     assert "Offset 2 of jobs-0 came back, and waits for delivery 2." in told["explanation"]
-    assert worker.member_id.encode() not in get(Address("127.0.0.1", node.metrics_port), "/diagnosis")[2], (
-        "the page needs no login"
-    )
+    assert worker.member_id not in read_page(node.metrics_port, "/diagnosis"), "the page needs no login"
 
     (described,) = run.rows("group describe workers")
     assert (described["type"], described["lag"], described["partitions"][0]["members"]) == ("share", 4, 1)

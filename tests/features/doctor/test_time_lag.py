@@ -8,13 +8,11 @@ from functools import partial
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from admin.diagnosis.node_pages import get
-from client.addresses import Address
 from client.time_lag import ask_backlog_report, ask_time_lags
 from commands.connecting.connection import open_client
 from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import Commands
-from tests.support.metrics_page import scrape
+from tests.support.metrics_page import read_page, scrape
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.waiting import DEADLINE_S, poll, wait_until
@@ -153,9 +151,6 @@ def test_the_console_the_metrics_a_restart_and_acls(tmp_path):
         "allow.everyone.if.no.acl.found": "true",
     }
 
-    def read_page(path):
-        return get(Address("127.0.0.1", port), path)[2].decode()
-
     def await_wait(least_ms):
         def is_reached(row):
             return row["waited_ms"] is not None and row["waited_ms"] >= least_ms
@@ -182,7 +177,7 @@ def test_the_console_the_metrics_a_restart_and_acls(tmp_path):
         assert await_wait(0)["waited_is_lower_bound"]
         for path in ("/groups", "/group?id=shop"):
             cells = r"no members</span></td>\s*<td[^>]*>at least [^<]+</td>\s*<td[^>]*>at least [^<]+ ago"
-            poll(partial(read_page, path), partial(re.search, cells), pause_s=0.2)
+            poll(partial(read_page, port, path), partial(re.search, cells), pause_s=0.2)
         commands.text("config set group shop barnabas.lag.stuck.ms=100")
         wait_until(lambda: b'overdue_seconds{consumergroup="shop",kind="group-stopped"}' in scrape(node.metrics_port))
         commands.text("acl allow User:other read topic orders group secret")
