@@ -184,11 +184,12 @@ def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
     assert "consumer" not in table and "Python 3.14.8." in table
 
 
-def test_the_readmes_figures_are_from_a_supported_python():
+@pytest.mark.parametrize("page", ["README.md", "docs/reference/performance.md", "bench/CAPACITY.md"])
+def test_a_page_names_only_supported_pythons_beside_its_figures(page):
     requirement = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"]
-    note = " ".join(headline.comparison(Results(), Results(synced_page.DATA)).text.split())
-    versions = re.search(r"Python (.*?)\. With", note)[1].split(" and ")
-    assert all(version in SpecifierSet(requirement) for version in versions), versions
+    generated = " ".join(re.findall(r"<!-- generated: .*?<!-- end -->", (ROOT / page).read_text(), re.DOTALL))
+    versions = re.findall(r"(?:Python|and)\s(3\.\d+\.\d+)", generated)
+    assert versions and all(version in SpecifierSet(requirement) for version in versions), versions
 
 
 @pytest.mark.parametrize(
