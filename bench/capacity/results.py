@@ -117,13 +117,6 @@ def _summary_line(results: Results) -> str:
     return text + "."
 
 
-def describe_earlier_method(results: Iterable[RowResult]) -> str:
-    """Returns a sentence, with a space before it, if these stored rows have no control."""
-    if all(CONTROL in result.series for result in results):
-        return ""
-    return " That run had no control, the brokers alternated in whole rounds, and its ratios are those of the medians."
-
-
 def load(root: Path = ROOT, data: Path = DATA) -> dict[str, RowResult]:
     path = root / data
     return msgspec.json.decode(path.read_bytes(), type=dict[str, RowResult]) if path.exists() else {}
@@ -256,7 +249,7 @@ def _conditions(results: Results) -> str:
         wrap(
             f"Measured on {run.date} UTC at commit {run.commit}, "
             f"with Python {run.python} on {run.cores} cores: {run.rounds} rounds of {run.scale} s. "
-            f"The load average before the run was {run.load}.{describe_earlier_method(results[name] for name in names)}"
+            f"The load average before the run was {run.load}."
             + ("" if names is largest else f" That run measured these rows: {'; '.join(names)}.")
         )
         for run, names in sorted(runs.items(), key=lambda item: -len(item[1]))
