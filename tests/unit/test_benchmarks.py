@@ -146,6 +146,7 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
     page = " ".join((tmp_path / "docs/reference/performance.md").read_text().split())
     assert "With its defaults, Barnabas takes 0.75 ± 0.01 times" in page
     assert "Without syncs, it takes 0.25 ± 0.01 times" in page and "means of 2 kinds" in page
+    assert "kinds of request, with Python 3.14.8." in page
     assert "| SCRAM login | 1.50 ± 0.01 | 0.50 ± 0.01 |" in page and "| fetch 1 MB |" not in page
     assert "On Python 3.15.1, a node takes 0.90 ± 0.01 times as much CPU time per request as on Python 3.14.8" in page
     assert "| fetch 16 KB |" not in (tmp_path / results.PAGE).read_text()
@@ -164,11 +165,13 @@ def test_a_noisy_capacity_row_has_no_ratio_but_counts_in_the_mean():
     assert "| fetch | 1 | 6.00 ± 0.01 | 2.00 ± 0.01 |" in pages["capacity"]
     assert "| fetch 1 MB |" not in pages["slower"] and "may be slower too: fetch 1 MB." in pages["slower"]
     assert "| fetch 1 MB | 100 (100–100) | 50 (50–50) | – | – | 6.4 % |" in pages["rows"]
+    assert "| fetch 16 KB | 6.00 ± 0.01 | 2.00 ± 0.01 |" in pages["slower"]
+    assert "had no control" not in pages["rows"]
 
 
 def test_a_mean_whose_control_fails_is_not_published():
     for text in capacity_pages(small=94, large=94).values():
-        assert not re.search(r"2\.00|6\.0|0\.90", text)
+        assert not re.search(r"2\.0|6\.0|0\.9", text.replace("| 2.0 |", ""))
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
