@@ -157,7 +157,7 @@ _LISTS: Final = {
 _MOVING: Final = re.compile(r"\tLeader: \S+|\tIsr: \S*|\tElr: ?\S*|\tLastKnownElr: ?\S*|Dynamic configs for.*")
 
 
-def listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
+def _listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
     """Returns the lines of each tool, sorted, without the values that change with every election."""
     committed(bootstrap)  # Apache Kafka lists no groups until their coordinators are loaded.
     found = {}
@@ -169,10 +169,17 @@ def listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
     return found
 
 
+def listed_by_barnabas(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
+    """Checks that each topic is synced, which the old brokers do not do, and leaves that setting out."""
+    found = _listed(bootstrap, tools)
+    assert all("flush.messages=1," in line for line in found["topics"] if "Configs:" in line)
+    return {**found, "topics": [line.replace("flush.messages=1,", "") for line in found["topics"]]}
+
+
 def listed_by_kafka(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
     """Soon after a start, the tool can succeed on old brokers and list no groups, although it did a moment before."""
     return poll(
-        partial(listed, bootstrap, tools),
+        partial(_listed, bootstrap, tools),
         lambda found: {line.split()[0] for line in found["groups"]} >= GROUPS.keys(),
         "the old brokers list all groups",
     )

@@ -107,7 +107,7 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
     old.start_new()
     assert "The migration is complete" in old.migrate().stdout
     assert "The migration is complete" in old.migrate("--out", str(tmp_path / "other")).stderr
-    assert content.listed(old.bootstrap, tools) == listed
+    assert content.listed_by_barnabas(old.bootstrap, tools) == listed
     assert content.records(old.bootstrap) == records
     assert content.committed(old.bootstrap) == content.GROUPS
     assert content.next_of(old.bootstrap, "billing") == content.GROUPS["billing"]
@@ -120,7 +120,7 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
     content.write_transactions(old.bootstrap, "settled", range(6, 12))
     content.commit(old.bootstrap, {"audit": 9})
     content.configure(old.bootstrap, tools, "--entity-type users --entity-name carol", content.RATE)
-    listed, records = content.listed(old.bootstrap, tools), content.records(old.bootstrap)
+    listed, records = content.listed_by_barnabas(old.bootstrap, tools), content.records(old.bootstrap)
     assert old.undo().returncode == 1, "its nodes run"
     old.stop_new()
     undone = old.undo()
@@ -137,7 +137,7 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
 
     old.take_over(tmp_path / "again")
     old.start_new()
-    assert content.listed(old.bootstrap, tools) == listed
+    assert content.listed_by_barnabas(old.bootstrap, tools) == listed
     assert content.records(old.bootstrap) == records
     line = [sys.executable, "-m", "barnabas", "migrate", "zookeeper", "--finalize", "--bootstrap-server", old.bootstrap]
     final = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, check=False)
