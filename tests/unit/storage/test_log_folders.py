@@ -179,6 +179,11 @@ def test_a_log_with_a_users_file_is_not_foreign_and_neither_is_a_file(tmp_path):
     assert remove_log_folder(DiskFiles(), str(tmp_path / "t-1")) and (tmp_path / "t-1").exists()
 
 
+@pytest.mark.parametrize(("names", "shown"), [("abc", "'a', 'b', 'c'"), ("abcd", "'a', 'b', 'c', ...")])
+def test_at_most_three_foreign_files_are_named(tmp_path, names, shown):
+    assert describe_foreign(DiskFiles(), str(put(tmp_path, *names))).endswith(f"({shown})")
+
+
 def test_an_empty_segment_is_removed_before_a_log_is_created_but_not_before_it_is_opened(tmp_path):
     directories = opened(tmp_path)
     segment = put(tmp_path / "t-0") / f"{7:020d}.log"

@@ -129,6 +129,10 @@ def test_resets_of_the_stored_keys_are_skipped_and_the_rest_applies(config):
     assert alter(view_with(STORED), *((key, DELETE, None) for key in PLAIN)) == {}
 
 
+def test_a_request_without_changes_succeeds():
+    assert alter(view_with(PLAIN)) == PLAIN
+
+
 def test_a_skipped_reset_is_not_validated():
     year = {**TIERED, "retention.ms": "31536000000"}
     longer_than_the_default = {"local.retention.ms": "30000000000"}
@@ -236,6 +240,12 @@ def test_the_list_of_remote_segments_is_protected_only_while_a_topic_is_tiered(s
         assert "such as 'events'" in outcome_of(view, start(view), SEGMENT_LIST)
     view = view_with_segment_list("False ")
     assert isinstance(outcome_of(view, start(view), SEGMENT_LIST), dict)
+
+
+def test_tiering_protects_no_other_topic():
+    view = view_with_segment_list("true")
+    assert outcome_of(view, delete_topics(view, DeleteTopicsRequest(topic_names=["events"]), 6), "events") == {}
+    assert alter(view, ("retention.ms", SET, "1"), name="events")["retention.ms"] == "1"
 
 
 def test_the_list_of_remote_segments_takes_other_settings_and_can_be_created_with_a_retention():
