@@ -1,4 +1,4 @@
-"""Detects whether two folders are on the same disk, in which case one disk failure would destroy both."""
+"""Finds the disks that hold a folder. If two folders share a disk, one failure would destroy both."""
 
 from __future__ import annotations
 
@@ -17,6 +17,12 @@ def is_same_disk(first: str | Path, second: str | Path) -> bool:
         return not find_disks(os.stat(first).st_dev, first).isdisjoint(find_disks(os.stat(second).st_dev, second))
     except OSError:  # A missing backup and an offline log directory have reports of their own.
         return False
+
+
+def is_in_memory(folder: str | Path, root: Path = _ROOT) -> bool:
+    """Whether a folder is known to be on a file system without a disk. Outside Linux, this is always False."""
+    _, kind = _find_mount(Path(folder).resolve(), root)
+    return kind in ("tmpfs", "ramfs")
 
 
 def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:

@@ -117,7 +117,7 @@ class DirectoryJournal:
         journal_id = host.random.uuid()
         while not self._files:
             try:
-                if host.is_enabled and await self._lane.run(self._has_room):
+                if host.is_enabled and await self._lane.run(self._is_disk_suitable):
                     await self._create_files(journal_id)
             except OSError as error:
                 host.storage_failed(storage_error(directory.path, error, "creating the journal"))
@@ -128,7 +128,10 @@ class DirectoryJournal:
             await asyncio.sleep(CREATE_RETRY_S)
         self.rounds = JournalRounds(host, directory, self._options, self._files[0], self._is_checkpoint_due.set)
 
-    def _has_room(self) -> bool:
+    def _is_disk_suitable(self) -> bool:
+        # On a tmpfs, syncs cost nothing, and the journal's files would count against a container's memory limit.
+        if self._host.directories.files.is_in_memory(self._directory.path):
+            return False
         _, free_bytes = self._directory.space.measure()
         return free_bytes >= FREE_SPACE_FACTOR * len(folder.FILE_NAMES) * self._options.file_bytes
 

@@ -1,4 +1,4 @@
-"""A synced node on real file systems that fail writes, or are too small for a journal."""
+"""A synced node on real file systems that fail writes, or get no journal."""
 
 import os
 import signal
@@ -11,6 +11,8 @@ from tests.support.cluster import COMBINED, Cluster, running_cluster
 from tests.support.disk_images import mounted_image
 from tests.support.failing_disk import fail_background_writes, fail_syncs, mounted_failing_disk
 from tests.support.kafka_commands import Commands
+from tests.support.needs import needs_tool
+from tests.support.small_disks import can_mount, small_disk
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.long
@@ -62,15 +64,30 @@ def test_a_node_on_a_small_disk_syncs_without_a_journal(tmp_path):
     cluster = Cluster(tmp_path, [COMBINED], SYNCED)
     [node] = cluster.brokers
     with mounted_image(node.data, "ext4", 80 << 20) as disk, running_cluster(cluster):
-        Commands(cluster.bootstrap).text("topic create orders -p 3")
-        writer = Writer(cluster.bootstrap)
-        for number in range(300):
-            writer.send("orders", number % 3, os.urandom(100))
-            assert writer.flush() == 0
-        writer.close()
-        assert len(writer.acknowledged) == 300
+        acknowledged = write_single_records(cluster)
         node.kill()
         assert not (node.data / JOURNAL_FOLDER).exists()
         disk.cut_power()
         node.start()
-        wait_for_records(cluster.bootstrap, "orders", 3, writer.acknowledged)
+        wait_for_records(cluster.bootstrap, "orders", 3, acknowledged)
+
+
+def test_a_node_on_a_tmpfs_spends_no_memory_on_a_journal(tmp_path):
+    needs_tool(can_mount(), "root, to mount a tmpfs")
+    cluster = Cluster(tmp_path, [COMBINED], SYNCED)
+    [node] = cluster.brokers
+    with small_disk(node.data, 1024), running_cluster(cluster):
+        write_single_records(cluster)
+        assert not (node.data / JOURNAL_FOLDER).exists()
+
+
+def write_single_records(cluster):
+    """Returns the acknowledged records."""
+    Commands(cluster.bootstrap).text("topic create orders -p 3")
+    writer = Writer(cluster.bootstrap)
+    for number in range(300):
+        writer.send("orders", number % 3, os.urandom(100))
+        assert writer.flush() == 0
+    writer.close()
+    assert len(writer.acknowledged) == 300
+    return writer.acknowledged

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from storage.block_devices import find_disks, is_same_disk
+from storage.block_devices import find_disks, is_in_memory, is_same_disk
 
 BLOCKS = {"sda/sda1": "8:1", "sda/sda2": "8:2", "sdb/sdb1": "8:17", "dm-0": "253:0"}
 MOUNTS = """/dev/sda1 / ext4 rw 0 0
@@ -14,6 +14,9 @@ nas:/share /my\\040pool/nas nfs4 rw 0 0
 tank/a /a zfs rw 0 0
 tank/b /b zfs rw 0 0
 other/c /c zfs rw 0 0
+tmpfs /tmp tmpfs rw 0 0
+/dev/sdb1 /tmp/volume ext4 rw 0 0
+none /ram ramfs rw 0 0
 """
 
 
@@ -54,6 +57,12 @@ def root(tmp_path):
 def test_file_systems_are_traced_to_their_disks(root, first, second, is_shared):
     one, other = (find_disks(os.makedev(major, minor), folder, root) for major, minor, folder in (first, second))
     assert bool(one & other) == is_shared
+
+
+def test_a_folder_is_in_memory_only_if_its_nearest_mount_is(root, tmp_path):
+    folders = ["/tmp", "/tmp/data", "/ram/data", "/tmp/volume/data", "/data"]
+    assert [each for each in folders if is_in_memory(each, root)] == folders[:3]
+    assert not is_in_memory("/tmp", tmp_path / "without-proc")
 
 
 def test_real_folders(tmp_path):
