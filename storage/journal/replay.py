@@ -5,8 +5,8 @@ point, and then runs again. It has two special cases, in which the journal's fil
 
 - A *stale* journal is not replayed, because its entries could overwrite newer records. The directory has been used
   without it, which a clean shutdown marker shows, or a run state that does not name it. A missing run state shows
-  nothing, because a node removes that file when a disk fails. If a clean shutdown has synced all of the entries' bytes
-  in their segments, nothing can be lost, and the journal is deleted. Copying a node twice can leave such a one.
+  nothing, because a node removes that file when a disk fails. If each segment had its entries' bytes at a clean
+  shutdown, or had been deleted by then, the journal is deleted. Copying a node twice can leave such a one.
 - A *damaged* journal is replayed as far as possible. The run state is removed, so the cluster treats the logs like
   unsynced ones after a power failure. Entries that do not fit their segment count as damage too. That check protects
   the logs from a journal that is stale without any sign of it, as in a copy of a running node.
@@ -30,13 +30,13 @@ from protocol.records.batch import RecordBatch, iter_batches, read_batch
 from protocol.records.crc import crc32c
 from storage.checkpoints import CLEAN_SHUTDOWN
 from storage.damage.unreadable import read_range
-from storage.directory_names import parse_name
+from storage.directory_names import log_name, parse_name
 from storage.disk_space import DiskSpace
 from storage.failures import DISK_FULL, UNREADABLE
 from storage.files import File, Files, ReadableFiles
 from storage.journal.folder import delete_folder, file_paths, folder_path, is_voided, remove_folder
 from storage.journal.format import PRECEDING_BYTES, Entry, decode_file
-from storage.manifest import is_shutdown_marker_outdated
+from storage.manifest import LogManifest, is_shutdown_marker_outdated, read_shutdown_manifest
 from storage.range_checksums import checksum_range
 from storage.rewrite import bring_to_disk, withdraw_run_state
 from storage.run_state import read_run_state
@@ -98,9 +98,23 @@ def read_journal(files: ReadableFiles, log_dir: str) -> PendingJournal | None:
                 journal.damage.append(f"{path} is shorter than it was")
             for entry in content.entries:
                 _add_entry(journal, log_dir, entry)
-    if was_stopped and all(_has_entries(files, path, entries) for path, entries in journal.entries.items()):
+    if was_stopped and _is_obsolete(files, log_dir, journal):
         journal.entries.clear()
     return journal
+
+
+def _is_obsolete(files: ReadableFiles, log_dir: str, journal: PendingJournal) -> bool:
+    manifests = {log_name(name): each for name, each in read_shutdown_manifest(files, log_dir).items()}
+    return all(
+        _was_deleted(entries[0].base_offset, manifests.get(entries[0].folder)) or _has_entries(files, path, entries)
+        for path, entries in journal.entries.items()
+    )
+
+
+def _was_deleted(base_offset: int, manifest: LogManifest | None) -> bool:
+    """A segment after those of the manifest was not deleted: it may have been created since."""
+    segments = () if manifest is None else manifest.segments
+    return base_offset not in segments and any(each > base_offset for each in segments)
 
 
 def _has_entries(files: ReadableFiles, path: str, entries: Iterable[Entry]) -> bool:

@@ -12,6 +12,7 @@ from fsck.checks.findings import FindingKind
 from fsck.journals import replay_directories
 from protocol.extensions.files import RUN_STATE
 from protocol.extensions.safeguards import Reason
+from storage.checkpoints import CLEAN_SHUTDOWN, encode_clean_shutdown
 from storage.disk_space import RESERVE_FILE
 from storage.files import BLOCK_BYTES
 from storage.journal import replay
@@ -339,6 +340,26 @@ async def test_a_journal_from_before_a_clean_stop_is_no_damage(cluster):
     await cluster.until_healthy()
     assert await cluster.read() == cluster.acknowledged
     assert not cluster.kept_files()
+
+
+@pytest.mark.parametrize("stopped_by", ["this program", "another program"])
+@on_node()
+async def test_the_entries_of_a_missing_segment_are_obsolete_only_if_the_manifest_shows_that(cluster, stopped_by):
+    await cluster.add_entries()
+    machine = cluster.nodes[1]
+    disk = machine.disk
+    copied = {path: disk.read_bytes(path) for path in disk.file_paths(FOLDER)}
+    segments = [path for path in disk.file_paths(f"{DATA}/{TOPIC}-0") if path.endswith(".log")]
+    await cluster.set({"retention.bytes": 1, "internal.segment.bytes": 1024})
+    await cluster.add(20)
+    await cluster.until(lambda: not any(map(disk.exists, segments)))
+    await cluster.stop(machine)
+    disk.make_dirs(FOLDER)
+    for path, data in copied.items():
+        disk.write_bytes(path, data)
+    if stopped_by == "another program":
+        disk.write_bytes(f"{DATA}/{CLEAN_SHUTDOWN}", encode_clean_shutdown(1_000_000))
+    assert cluster.has_live_entries() == (stopped_by == "another program")
 
 
 @on_node()
