@@ -295,7 +295,7 @@ def test_an_internal_topic_is_decoded_and_warns_before_its_deletion(page, fill, 
     visit(page, "/topics/__consumer_offsets?q=offset%3D4711&by=field")
     expect(page.locator(KEYS)).to_contain_text('"group":"auditors"')
     assert "Every group would lose its offsets" in visit(page, "/topics/__consumer_offsets/delete")
-    assert "A compacted topic cannot be" in visit(page, "/topics/__consumer_offsets/empty", 400)
+    assert "cannot be trimmed or emptied" in visit(page, "/topics/__consumer_offsets/empty", 400)
     assert "Warning" not in visit(page, "/topics/plain/delete")
 
 

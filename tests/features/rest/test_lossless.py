@@ -111,7 +111,7 @@ def test_a_record_sent_again_keeps_its_untouched_parts_and_its_partition(proxy, 
     assert send_again(console, topic, f"{other}-0", value="new") == f"{other}/1"
     again = stored(client, topic, 1, other)
     assert (again.key, again.value, again.headers) == (key, b"new", headers)
-    changes = {"key": "k", "key-form": "text"}
+    changes = {"key": "k", "key-form": "text", "force": "on"}
     assert send_again(console, topic, f"{other}-0", **changes).startswith(f"{partition_for_key(b'k', 2)}/")
 
 
@@ -162,7 +162,7 @@ def test_consume_takes_formats_and_names_the_cause_of_an_undecoded_record(proxy,
     schema_id = Registry(proxy.registry_url).register(f"{topic}-value", Definition(json.dumps(record(a="string"))))
     write(client, topic, framed(schema_id, b"\x02\xff"), struct.pack(">q", 42), [("n", struct.pack(">d", 0.5))])
     write(client, topic, framed(2**30, b""), b"short")
-    done = run(proxy, f"consume {topic} -e --decode --key-format int64 --header-format n=double")
+    done = run(proxy, f"consume {topic} -e --decode --key-format int64 --header-format n=double --allow-partial")
     assert [(each["key"], each["headers"]) for each in rows(done)] == [
         (42, [{"key": "n", "value": "0.5"}]),
         ("short", []),
