@@ -33,6 +33,8 @@ def test_every_committed_record_keeps_its_offset(seed):
     source.is_busy, source.failure_rate = True, 0.05
 
     async def inject_fault():
+        """Returns the errors that this fault excuses."""
+        excuses = [" within 10 s"]  # The cluster was down at the first contact.
         await asyncio.sleep(rng.uniform(0, 2))
         node = rng.choice(list(cluster.nodes))
         match rng.randrange(3):
@@ -46,14 +48,16 @@ def test_every_committed_record_keeps_its_offset(seed):
             case 2:
                 await cluster.stop(cluster.nodes[node])
                 await cluster.boot(node)
+                # As on Apache Kafka, a broker that is shutting down gets no replicas of a new topic.
+                excuses.append("is more than the 2 broker(s)")
+        return excuses
 
     async def test():
         for _ in range(3):
             fault = asyncio.ensure_future(inject_fault())
             done = await cluster.migrate(killed_after=rng.choice((None, rng.randrange(60))))
-            # The only excuse is that the cluster was down at the first contact.
-            assert done is None or done.code == 0 or " within 10 s" in done.stderr, done.stderr
-            await fault
+            excuses = await fault
+            assert done is None or done.code == 0 or any(each in done.stderr for each in excuses), done.stderr
             await cluster.until_healthy()
             await asyncio.sleep(rng.choice((0, 25)))
             for _ in range(rng.choice((0, 150))):
