@@ -16,6 +16,7 @@ from storage.checkpoints import CLEAN_SHUTDOWN, encode_clean_shutdown
 from storage.disk_space import RESERVE_FILE
 from storage.files import BLOCK_BYTES
 from storage.journal import replay
+from storage.manifest import LogManifest
 from storage.run_state import read_run_state, write_run_state
 from tests.faults.journal.cluster import FOLDER, GUARD, OPTIONS, JournalCluster
 from tests.faults.power.test_group_commit import PARTITIONS, produce
@@ -360,6 +361,11 @@ async def test_the_entries_of_a_missing_segment_are_obsolete_only_if_the_manifes
     if stopped_by == "another program":
         disk.write_bytes(f"{DATA}/{CLEAN_SHUTDOWN}", encode_clean_shutdown(1_000_000))
     assert cluster.has_live_entries() == (stopped_by == "another program")
+
+
+def test_a_listed_or_later_segment_does_not_count_as_deleted():
+    manifest = LogManifest(segments=(10, 30))
+    assert [each for each in (0, 10, 20, 30, 40) if replay._was_deleted(each, manifest)] == [0, 20]
 
 
 @on_node()
