@@ -32,6 +32,16 @@ def on_node(settings=None):
     return on_cluster(1, settings, JournalCluster)
 
 
+def copy_journal(disk):
+    return {path: disk.read_bytes(path) for path in disk.file_paths(FOLDER)}
+
+
+def restore_journal(disk, copied):
+    disk.make_dirs(FOLDER)
+    for path, data in copied.items():
+        disk.write_bytes(path, data)
+
+
 def count_syncs(disk):
     synced = []
     disk.on_step = lambda operation, path: synced.append(path) if operation.startswith("sync") else None
@@ -303,7 +313,7 @@ async def test_a_stale_journal_changes_no_segment(cluster, sign):
     await cluster.crash()
     machine = cluster.nodes[1]
     disk = machine.disk
-    stale = {path: disk.read_bytes(path) for path in disk.file_paths(FOLDER)}
+    stale = copy_journal(disk)
     # As under a release without a journal, other records take the offsets of those in the journal.
     disk.remove_tree(FOLDER)
     write_run_state(disk, DATA, read_run_state(disk, DATA).without_journal())
@@ -316,9 +326,7 @@ async def test_a_stale_journal_changes_no_segment(cluster, sign):
     await (cluster.stop(machine) if sign == "marker" else cluster.crash())
     if sign == "none":
         disk.remove(f"{DATA}/{RUN_STATE}")
-    disk.make_dirs(FOLDER)
-    for path, data in stale.items():
-        disk.write_bytes(path, data)
+    restore_journal(disk, stale)
     await cluster.boot()
     await cluster.until_healthy()
     assert await cluster.read() == expected
@@ -331,11 +339,9 @@ async def test_a_journal_from_before_a_clean_stop_is_no_damage(cluster):
     await cluster.add_entries()
     machine = cluster.nodes[1]
     disk = machine.disk
-    copied = {path: disk.read_bytes(path) for path in disk.file_paths(FOLDER)}
+    copied = copy_journal(disk)
     await cluster.stop(machine)
-    disk.make_dirs(FOLDER)
-    for path, data in copied.items():
-        disk.write_bytes(path, data)
+    restore_journal(disk, copied)
     assert not damage_in(disk, [DATA])
     await cluster.boot()
     await cluster.until_healthy()
@@ -349,15 +355,13 @@ async def test_the_entries_of_a_missing_segment_are_obsolete_only_if_the_manifes
     await cluster.add_entries()
     machine = cluster.nodes[1]
     disk = machine.disk
-    copied = {path: disk.read_bytes(path) for path in disk.file_paths(FOLDER)}
+    copied = copy_journal(disk)
     segments = [path for path in disk.file_paths(f"{DATA}/{TOPIC}-0") if path.endswith(".log")]
     await cluster.set({"retention.bytes": 1, "internal.segment.bytes": 1024})
     await cluster.add(20)
     await cluster.until(lambda: not any(map(disk.exists, segments)))
     await cluster.stop(machine)
-    disk.make_dirs(FOLDER)
-    for path, data in copied.items():
-        disk.write_bytes(path, data)
+    restore_journal(disk, copied)
     if stopped_by == "another program":
         disk.write_bytes(f"{DATA}/{CLEAN_SHUTDOWN}", encode_clean_shutdown(1_000_000))
     assert cluster.has_live_entries() == (stopped_by == "another program")
