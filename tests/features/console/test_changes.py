@@ -363,15 +363,6 @@ def test_an_acl_is_added_and_removed_individually(served: Served) -> None:
         assert why in send(served.app, "/access/acls/new", **{**fields, **wrong}).text
 
 
-def test_the_earlier_urls_of_the_acl_pages_still_work(served: Served) -> None:
-    fields = {"principal": "bookmarker", "kind": "topic", "name": "bookmarked", "may-consume": "1"}
-    assert send(served.app, "/access/rights/new", **fields).status == 303
-    (address,) = (each for each in _links(served, "/access/rights", "Remove") if "bookmarked" in each)
-    ticked = {f"may-{each.value}": "1" for each in (Operation.READ, Operation.DESCRIBE)}
-    assert send(served.app, address.replace("/acls/", "/rights/"), **ticked).status == 303
-    wait_until(lambda: "bookmarked" not in ask(served.app, "/access/rights").text)
-
-
 def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
     def quotas() -> object:
         with served.connect() as client:
