@@ -118,19 +118,12 @@ def is_shutdown_marker_outdated(files: ReadableFiles, directory: str) -> bool:
     For example, an operator copies a stopped node's directory, including the marker. Later the operator updates the
     copy while the node is running. The copy now has logs that were not closed cleanly, but still has the old marker.
     """
-    epoch = _read_shutdown_epoch(files, directory)
+    epoch = read_shutdown_epoch(files, directory)
     return epoch is not None and 0 <= epoch < read_manifest(files, directory)[0]
 
 
-def read_shutdown_manifest(files: ReadableFiles, directory: str) -> dict[TopicPartition, LogManifest]:
-    """Returns each log's entry as of the clean shutdown, or nothing if another run has written the manifest. The clean
-    shutdown marker must exist.
-    """
-    epoch, logs = read_manifest(files, directory)
-    return logs if epoch >= 0 and epoch == _read_shutdown_epoch(files, directory) else {}
-
-
-def _read_shutdown_epoch(files: ReadableFiles, directory: str) -> int | None:
+def read_shutdown_epoch(files: ReadableFiles, directory: str) -> int | None:
+    """Returns the broker epoch in the clean shutdown marker, which must exist, or None if the marker is invalid."""
     return decode_clean_shutdown(read_whole_file(files, f"{directory}/{CLEAN_SHUTDOWN}"))
 
 

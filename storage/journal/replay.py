@@ -5,8 +5,8 @@ point, and then runs again. It has two special cases, in which the journal's fil
 
 - A *stale* journal is not replayed, because its entries could overwrite newer records. The directory has been used
   without it, which a clean shutdown marker shows, or a run state that does not name it. A missing run state shows
-  nothing, because a node removes that file when a disk fails. If each segment had its entries' bytes at a clean
-  shutdown, or had been deleted by then, the journal is deleted. Copying a node twice can leave such a one.
+  nothing, because a node removes that file when a disk fails. Copying a node twice can leave a harmless stale
+  journal, which is deleted: its own run has ended with the clean shutdown, or the segments have all of its bytes.
 - A *damaged* journal is replayed as far as possible. The run state is removed, so the cluster treats the logs like
   unsynced ones after a power failure. Entries that do not fit their segment count as damage too. That check protects
   the logs from a journal that is stale without any sign of it, as in a copy of a running node.
@@ -30,13 +30,13 @@ from protocol.records.batch import RecordBatch, iter_batches, read_batch
 from protocol.records.crc import crc32c
 from storage.checkpoints import CLEAN_SHUTDOWN
 from storage.damage.unreadable import read_range
-from storage.directory_names import log_name, parse_name
+from storage.directory_names import parse_name
 from storage.disk_space import DiskSpace
 from storage.failures import DISK_FULL, UNREADABLE
 from storage.files import File, Files, ReadableFiles
 from storage.journal.folder import delete_folder, file_paths, folder_path, is_voided, remove_folder
 from storage.journal.format import PRECEDING_BYTES, Entry, decode_file
-from storage.manifest import LogManifest, is_shutdown_marker_outdated, read_shutdown_manifest
+from storage.manifest import is_shutdown_marker_outdated, read_shutdown_epoch
 from storage.range_checksums import checksum_range
 from storage.rewrite import bring_to_disk, withdraw_run_state
 from storage.run_state import read_run_state
@@ -87,34 +87,23 @@ def read_journal(files: ReadableFiles, log_dir: str) -> PendingJournal | None:
     if is_voided(files, log_dir):
         return journal
     expected_id = None if named is None or is_stale else named.id
+    # A clean shutdown syncs the entries of its own journal, whatever retention or compaction has done to them since.
+    has_ended = was_stopped and state is not None and state.broker_epoch == read_shutdown_epoch(files, log_dir)
+    synced_id = named.id if named is not None and has_ended else None
     for path in file_paths(log_dir):
         content = decode_file(_read_file(files, path))
         if expected_id is not None and (content is None or content.journal_id != expected_id):
             journal.damage.append(f"{path} is missing, has an invalid header, or belongs to another journal")
-        elif content is not None:
+        elif content is not None and content.journal_id != synced_id:
             if content.is_damaged:
                 journal.damage.append(f"{path} has a damaged block")
             if content.is_short and (expected_id is not None or content.entries):
                 journal.damage.append(f"{path} is shorter than it was")
             for entry in content.entries:
                 _add_entry(journal, log_dir, entry)
-    if was_stopped and _is_obsolete(files, log_dir, journal):
+    if was_stopped and all(_has_entries(files, path, entries) for path, entries in journal.entries.items()):
         journal.entries.clear()
     return journal
-
-
-def _is_obsolete(files: ReadableFiles, log_dir: str, journal: PendingJournal) -> bool:
-    manifests = {log_name(name): each for name, each in read_shutdown_manifest(files, log_dir).items()}
-    return all(
-        _was_deleted(entries[0].base_offset, manifests.get(entries[0].folder)) or _has_entries(files, path, entries)
-        for path, entries in journal.entries.items()
-    )
-
-
-def _was_deleted(base_offset: int, manifest: LogManifest | None) -> bool:
-    """A segment after those of the manifest was not deleted: it may have been created since."""
-    segments = () if manifest is None else manifest.segments
-    return base_offset not in segments and any(each > base_offset for each in segments)
 
 
 def _has_entries(files: ReadableFiles, path: str, entries: Iterable[Entry]) -> bool:

@@ -12,11 +12,11 @@ from fsck.checks.findings import FindingKind
 from fsck.journals import replay_directories
 from protocol.extensions.files import RUN_STATE
 from protocol.extensions.safeguards import Reason
+from protocol.ids import Uuid
 from storage.checkpoints import CLEAN_SHUTDOWN, encode_clean_shutdown
 from storage.disk_space import RESERVE_FILE
 from storage.files import BLOCK_BYTES
 from storage.journal import replay
-from storage.manifest import LogManifest
 from storage.run_state import read_run_state, write_run_state
 from tests.faults.journal.cluster import FOLDER, GUARD, OPTIONS, JournalCluster
 from tests.faults.power.test_group_commit import PARTITIONS, produce
@@ -349,27 +349,22 @@ async def test_a_journal_from_before_a_clean_stop_is_no_damage(cluster):
     assert not cluster.kept_files()
 
 
-@pytest.mark.parametrize("stopped_by", ["this program", "another program"])
+@pytest.mark.parametrize("differs", [None, "run", "journal"])
 @on_node()
-async def test_the_entries_of_a_missing_segment_are_obsolete_only_if_the_manifest_shows_that(cluster, stopped_by):
+async def test_entries_of_deleted_records_are_obsolete_only_if_their_own_run_stopped_cleanly(cluster, differs):
     await cluster.add_entries()
     machine = cluster.nodes[1]
     disk = machine.disk
-    copied = copy_journal(disk)
+    copied, state = copy_journal(disk), read_run_state(disk, DATA)
     segments = [path for path in disk.file_paths(f"{DATA}/{TOPIC}-0") if path.endswith(".log")]
-    await cluster.set({"retention.bytes": 1, "internal.segment.bytes": 1024})
-    await cluster.add(20)
+    await cluster.set({"retention.ms": 1})
     await cluster.until(lambda: not any(map(disk.exists, segments)))
     await cluster.stop(machine)
     restore_journal(disk, copied)
-    if stopped_by == "another program":
-        disk.write_bytes(f"{DATA}/{CLEAN_SHUTDOWN}", encode_clean_shutdown(1_000_000))
-    assert cluster.has_live_entries() == (stopped_by == "another program")
-
-
-def test_a_listed_or_later_segment_does_not_count_as_deleted():
-    manifest = LogManifest(segments=(10, 30))
-    assert [each for each in (0, 10, 20, 30, 40) if replay._was_deleted(each, manifest)] == [0, 20]
+    write_run_state(disk, DATA, state.with_journal(Uuid(bytes(range(16)))) if differs == "journal" else state)
+    if differs == "run":
+        disk.write_bytes(f"{DATA}/{CLEAN_SHUTDOWN}", encode_clean_shutdown(state.broker_epoch + 1))
+    assert cluster.has_live_entries() == (differs is not None)
 
 
 @on_node()
