@@ -39,7 +39,8 @@ WHILE_DOWN: Final = {
     "/nodes": r"Broker 3\s*down",
     "/nodes/quorum": r"3\s*voter\s*down",
     "/nodes/directories": "Broker 3 is down, so its directories are missing",
-    "/nodes/3": "out of date.*Broker 3 is down",
+    # A refresh that has begun just before the kill waits for the broker, and reports that it is "not there".
+    "/nodes/3": "out of date.*Broker 3 is (down|not there)",
     "/access/users": "Broker 3 is down or unreachable",
     "/access/connections": "Broker 3 is down or unreachable",
     "/access/audit": "The history of the other nodes",
