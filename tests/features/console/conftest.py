@@ -23,6 +23,9 @@ from tests.support.queues import PATIENT
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
+OPEN_FOR_MS = 7_200_000
+"""The timeout of a transaction that stays open for a whole module, which can take more than the default 15 minutes."""
+
 
 class Served(NamedTuple):
     bootstrap: str
@@ -39,15 +42,16 @@ class Served(NamedTuple):
 @pytest.fixture(scope="module", params=["barnabas", pytest.param("apache-kafka", marks=pytest.mark.long)])
 def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
     directory, (users_port,) = tmp_path_factory.mktemp("node"), free_ports(1)
+    common = {**PATIENT, UNVERIFIED: "false", "transaction.max.timeout.ms": str(OPEN_FOR_MS)}
     with ExitStack() as stack:
         if request.param == "barnabas":
             port, metrics_port = free_ports(2)
-            settings = {**secured(port, users_port), **PATIENT, UNVERIFIED: "false", "metrics.port": str(metrics_port)}
+            settings = {**secured(port, users_port), **common, "metrics.port": str(metrics_port)}
             stack.enter_context(running_node(directory, settings))
         else:
             kafka = ApacheKafka(directory)
             port = kafka.port
-            kafka.properties = {**secured(port, users_port, kafka.controller_port), **PATIENT, UNVERIFIED: "false"}
+            kafka.properties = {**secured(port, users_port, kafka.controller_port), **common}
             kafka.format()
             stack.callback(kafka.kill)
             kafka.start().await_broker()

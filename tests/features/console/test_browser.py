@@ -28,7 +28,7 @@ from protocol.ids import TopicPartition
 from protocol.sasl.scram import MECHANISMS
 from tests.features.console import shop
 from tests.features.console.browser import PHONE, faults, log_in, serving, tab, visit
-from tests.features.console.conftest import Served
+from tests.features.console.conftest import OPEN_FOR_MS, Served
 from tests.features.console.offers import list_offered
 from tests.features.console.tour import MARKUP, ODD, RIGHT_TO_LEFT, WITH_DATA
 from tests.support.hanging_transaction import make_hanging
@@ -59,7 +59,7 @@ def address(served: Served, producer: Producer) -> Iterator[str]:
         _add_users(client)
         _add_newer_groups(client)
         at_work = Producer(
-            {"bootstrap.servers": served.bootstrap, "transactional.id": ODD, "transaction.timeout.ms": 900_000}
+            {"bootstrap.servers": served.bootstrap, "transactional.id": ODD, "transaction.timeout.ms": OPEN_FOR_MS}
         )
         at_work.init_transactions(DEADLINE_S)  # It waits until Apache Kafka has ids for producers.
         make_hanging(served.bootstrap, "ledger", b"for ever")
