@@ -17,13 +17,12 @@ from fsck.checks.remedies import SCRUB_OR_REPAIR
 from protocol.constants import NO_EPOCH
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
-from storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT, decode_clean_shutdown, decode_leader_epochs
+from storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT, decode_leader_epochs
 from storage.damage.lost_segments import end_of_file, find_absent_segments, find_shortened_segments
-from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
-from storage.manifest import LogManifest, read_manifest
+from storage.manifest import LogManifest, read_manifest, read_shutdown_epoch
 from storage.segment import LOG, file_name
 
 
@@ -48,8 +47,8 @@ def compare_manifest(
     with suppress(OSError):  # The other checks report files that cannot be read.
         epoch, manifests = read_manifest(files, path)
         is_current = epoch in broker_epochs or not broker_epochs
-        if files.exists(marker := f"{path}/{CLEAN_SHUTDOWN}"):
-            is_current = epoch == decode_clean_shutdown(read_whole_file(files, marker))
+        if files.exists(f"{path}/{CLEAN_SHUTDOWN}"):
+            is_current = epoch == read_shutdown_epoch(files, path)
         for name, manifest in manifests.items() if is_current and epoch != NO_EPOCH else ():
             if name in logs and logs[name].topic_id in (None, manifest.topic_id):
                 found[name] = _compare_log(files, f"{path}/{name}", manifest, logs[name], findings)
@@ -64,7 +63,7 @@ def read_proven_epochs(files: ReadableFiles, path: str, name: TopicPartition) ->
     """
     with suppress(OSError, DecodeError):
         broker_epoch, manifests = read_manifest(files, path)
-        if name in manifests and broker_epoch == decode_clean_shutdown(files.read_bytes(f"{path}/{CLEAN_SHUTDOWN}")):
+        if name in manifests and broker_epoch == read_shutdown_epoch(files, path):
             epochs = LeaderEpochs(decode_leader_epochs(files.read_bytes(f"{path}/{name}/{LEADER_EPOCH_CHECKPOINT}")))
             return epochs if epochs.checksum() == manifests[name].epochs_checksum else None
     return None
