@@ -70,12 +70,13 @@ def describe_conditions(measured: Sequence[Conditions]) -> str:
         return " and ".join(sorted(set(map(str, values))))
 
     rounds = listed(each.rounds for each in measured)
+    lowest, highest = min(each.load for each in measured), max(each.load for each in measured)
     return (
         f"Measured on {listed(each.date[:10] for each in measured)} "
         f"at commit {listed(each.commit for each in measured)}, "
         f"with Python {listed(each.python for each in measured)} on {listed(each.cores for each in measured)} cores: "
         f"{rounds} {'round' if rounds == '1' else 'rounds'}. The load average before the run was "
-        f"{listed(each.load for each in measured)}."
+        f"{lowest if lowest == highest else f'{lowest} to {highest}'}."
     )
 
 

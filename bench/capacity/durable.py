@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.capacity.results import Results, format_mean, kafka_title, store, warmed_up
-from bench.comparison import BARNABAS, CONTROL, KAFKA, compare
+from bench.comparison import BARNABAS, KAFKA, compare
 from bench.pages import FURTHER_RESULTS, ROOT, Section, wrap
 from bench.results import describe_conditions, median_and_spread
 
@@ -22,13 +22,6 @@ ROW_NAMES: Final = (
 )
 
 
-def _describe_earlier_method(results: Results) -> str:
-    """Returns a sentence, with a space before it, if these stored rows have no control."""
-    if all(CONTROL in result.series for result in results.values()):
-        return ""
-    return " That run had no control, the brokers alternated in whole rounds, and its ratios are those of the medians."
-
-
 def section(results: Results) -> Section:
     lines = [f"| request | Barnabas | {kafka_title(results)} | ratio |", "|---|---:|---:|---:|"]
     comparisons = []
@@ -39,7 +32,6 @@ def section(results: Results) -> Section:
     note = (
         f"The geometric mean of the ratios of the rates is {format_mean(comparisons)} for the {len(comparisons)} "
         f"warmed-up rows. {describe_conditions([result.conditions for result in results.values()])}"
-        f"{_describe_earlier_method(results)}"
     )
     return Section(FURTHER_RESULTS, "durable", "\n".join(lines) + "\n\n" + wrap(note))
 

@@ -41,12 +41,6 @@ _SHOWN: Final = {
     ),
 }
 """`steady` has a table of its own, and the other scenarios show all their figures."""
-_EARLIER_METHODS: Final = {
-    figures.STEADY: "That run had half of the full load and no control. Its servers ran one after the other, so its "
-    "ratios include the drift of the machine's speed.",
-    figures.PARTITIONS: "In that run, the two nodes ran one after the other.",
-}
-"""For stored figures from before the servers ran at the same time."""
 
 
 def sections(results: Results) -> list[Section]:
@@ -104,8 +98,6 @@ def _describe_scenario(results: Results, scenario: str) -> str:
         parts.append(wrap(_describe_steps(results)))
     elif scenario == figures.PARTITIONS:
         parts.append(_describe_backup(results))
-    if scenario in _EARLIER_METHODS and figures.SERVERS not in next(iter(columns.values())):
-        parts.append(wrap(_EARLIER_METHODS[scenario]))
     return "\n\n".join(parts)
 
 

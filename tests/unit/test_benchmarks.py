@@ -166,7 +166,6 @@ def test_a_noisy_capacity_row_has_no_ratio_but_counts_in_the_mean():
     assert "| fetch 1 MB |" not in pages["slower"] and "may be slower too: fetch 1 MB." in pages["slower"]
     assert "| fetch 1 MB | 100 (100–100) | 50 (50–50) | – | – | 6.4 % |" in pages["rows"]
     assert "| fetch 16 KB | 6.00 ± 0.01 | 2.00 ± 0.01 |" in pages["slower"]
-    assert "had no control" not in pages["rows"]
 
 
 def test_a_mean_whose_control_fails_is_not_published():

@@ -127,12 +127,7 @@ def test_a_figure_whose_control_fails_gets_no_ratio_and_such_a_p99_no_line(store
     assert "| write, p50 | ms | 1 (1–1) | 1 (1–1) | – |" in steady
     assert "| write, p99 |" not in steady
     assert "| commit, p99 |" in steady
-    assert "too noisy to compare: write, p50; write, p99." in steady and "one after the other" not in steady
-
-
-def test_figures_of_the_earlier_method_say_so(stored):
-    stored.put(figures.STEADY, CONDITIONS, by_figure({"barnabas": [round_with()], "kafka": [round_with()]}))
-    assert "one after the other" in texts_of(stored)["fleet, steady"]
+    assert "too noisy to compare: write, p50; write, p99." in steady
 
 
 def test_a_run_whose_control_of_cpu_time_fails_is_not_stored(monkeypatch, tmp_path):
