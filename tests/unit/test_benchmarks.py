@@ -186,11 +186,20 @@ def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
     assert "consumer" not in table and "Python 3.14.8." in table
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/reference/performance.md", "bench/CAPACITY.md"])
+@pytest.mark.parametrize(
+    "page",
+    [
+        "README.md",
+        "docs/reference/performance.md",
+        "bench/CAPACITY.md",
+        "bench/FLEET.md",
+        "bench/METHOD.md",
+        "bench/README.md",
+    ],
+)
 def test_a_page_names_only_supported_pythons_beside_its_figures(page):
     requirement = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"]
-    generated = " ".join(re.findall(r"<!-- generated: .*?<!-- end -->", (ROOT / page).read_text(), re.DOTALL))
-    versions = re.findall(r"(?:Python|and)\s(3\.\d+\.\d+)", generated)
+    versions = re.findall(r"(?:Python|and)\s(3\.\d+\.\d+)", (ROOT / page).read_text())
     assert versions and all(version in SpecifierSet(requirement) for version in versions), versions
 
 
