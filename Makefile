@@ -26,7 +26,7 @@ help:
 	@echo "make check      run the linter, the formatter, the type checker and the import contracts"
 	@echo "make format     fix what the formatter and the linter can fix"
 	@echo "make unit       run the quick unit tests, with all of their cases"
-	@echo "make test       run the quick tests, with a sample of their cases; needs only Python (3 to 8 minutes)"
+	@echo "make test       run the quick tests, with a sample of their cases; needs only Python (5 to 10 minutes)"
 	@echo "make test-all   run all cases, compare with Apache Kafka, and test with a browser and other tools"
 	@echo "make long       run the tests that are too slow for every change (hours); SHARDS=NAME runs one part"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
