@@ -13,7 +13,6 @@ CORE: Final = "core"
 WITH_BACKUP: Final = "with a backup"
 WITHOUT_BACKUP: Final = "without"
 
-SERVERS: Final = "servers at the same time"
 PARTITION_COUNT: Final = "partitions"
 CONNECTIONS: Final = "connections"
 REQUESTS: Final = "requests"

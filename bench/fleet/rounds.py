@@ -82,14 +82,13 @@ def measure_round(targets: Mapping[str, Target], seconds: float) -> dict[str, Ro
     rounds = {}
     for name, (report, after_s) in after.items():
         cpu_s = {figure: max(0, after_s[figure] - before_s) for figure, before_s in before[name][1].items()}
-        rounds[name] = _summarize(targets[name], len(targets), report, cpu_s)
+        rounds[name] = _summarize(targets[name], report, cpu_s)
     return rounds
 
 
-def _summarize(target: Target, servers: int, report: Report, cpu_s: Mapping[str, float]) -> Round:
+def _summarize(target: Target, report: Report, cpu_s: Mapping[str, float]) -> Round:
     cluster, fleet = target
     measured = {
-        figures.SERVERS: servers,
         figures.PARTITION_COUNT: fleet.load.topics * fleet.load.topic_partitions,
         figures.CONNECTIONS: report.connections,
         figures.REQUESTS: report.counts["requests"] / report.seconds,

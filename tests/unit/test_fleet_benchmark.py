@@ -117,7 +117,7 @@ def test_a_scenario_is_published_without_the_others(stored, tmp_path):
 def columns_with_control(**of_control):
     values = {"barnabas": {"cpu": 30, "write_p99": 10}, "kafka": {"cpu": 50, "write_p99": 40}}
     values["control"] = values["barnabas"] | of_control
-    return {server: [round_with(servers=3, **each)] * 3 for server, each in values.items()}
+    return {server: [round_with(**each)] * 3 for server, each in values.items()}
 
 
 def test_a_figure_whose_control_fails_gets_no_ratio_and_such_a_p99_no_line(stored):
